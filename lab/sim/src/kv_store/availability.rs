@@ -7,12 +7,17 @@ use crate::queue::{Time, ms};
 
 /// How long a request may wait once the faults have ended.
 const RECOVERY_TIME: Time = ms(2500);
+/// How long a change of the metadata takes to reach every member.
+const GOSSIP_TIME: Time = ms(500);
 
 impl World {
     pub(super) fn may_fail(&self, open: &OpenRequest, error: &Error) -> bool {
         let parameters = &self.kind.parameters;
         // Plans and tests have their own faults, and judge their own results.
         if self.is_scripted() || parameters.commit_delay.is_some() {
+            return true;
+        }
+        if matches!(error, Error::Unavailable(_)) && self.may_be_restoring(open) {
             return true;
         }
         let has_exited = self.nodes[open.at].process.is_none();
@@ -24,6 +29,15 @@ impl World {
                 Error::Unknown(_) | Error::Unavailable(_) => self.may_time_out(open),
                 _ => false,
             }
+    }
+
+    /// A member refuses clients until it has heard of the end of a restore.
+    fn may_be_restoring(&self, open: &OpenRequest) -> bool {
+        let end_of_faults = self.nemesis.start + self.nemesis.duration;
+        (self.kind.restore.as_ref()).is_some_and(|restore| {
+            let ended_at = restore.ended_at;
+            ended_at.is_none_or(|at| open.sent_at < at.max(end_of_faults) + GOSSIP_TIME)
+        })
     }
 
     /// A member retries until the timeout, so a request with a long one outlasts the faults.

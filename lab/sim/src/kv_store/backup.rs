@@ -19,7 +19,8 @@ impl World {
         if self.phase != Phase::Faults {
             return;
         }
-        let Some(at) = self.pick_server() else {
+        // The operator starts no backup before the store is Ready.
+        let Some(at) = self.pick_server().filter(|_| !self.is_restoring()) else {
             return self.schedule_backup();
         };
         self.continue_backup(RunningBackup {

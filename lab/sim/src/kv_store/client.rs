@@ -228,6 +228,10 @@ impl World {
             request, own_stamp, ..
         } = open;
         if let Ok(response) = result {
+            assert!(
+                (self.kind.restore.as_ref()).is_none_or(|it| it.is_loaded()),
+                "restore: {request:?} is served from a part of the backup"
+            );
             self.kind
                 .timeline
                 .check_response(open.since, request, response);

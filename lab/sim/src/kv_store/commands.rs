@@ -28,10 +28,6 @@ impl World {
         if group == GROUP {
             return;
         }
-        #[cfg(test)]
-        if self.kind.restore.is_some() {
-            return;
-        }
         let command = Command::decode(applied.command.clone()).expect("an applied command decodes");
         let responses = Responses::decode(applied.response.clone()).expect("its result decodes");
         for (request, response) in command.requests.into_iter().zip(responses.responses) {
@@ -58,6 +54,9 @@ impl World {
 
     fn update_model(&mut self, group: GroupId, now_ms: u64, op: &Op, outcome: &Outcome) {
         let mut writes = self.kind.model.apply(group, now_ms, op, outcome);
+        if matches!(op, Op::Restore(_)) {
+            self.check_loaded(&writes, outcome);
+        }
         self.on_dynamodb_commit(&writes);
         writes.retain(|it| !is_in_changelog(&it.key));
         if !writes.is_empty() {

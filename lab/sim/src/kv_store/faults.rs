@@ -87,6 +87,11 @@ impl Parameters {
             // Until the upgrade, ranges then prepare in sequence.
             group.feature_level = level::PARALLEL_COMMIT;
         }
+        if self.restored_keys.is_some() {
+            // A restored store starts at this level.
+            group.feature_level = level::REPLICATED_RESTORE;
+            group.upgrade_at = 0;
+        }
         group.slow_installs = disks;
         group.counts_snapshots = true;
         group.replays_replies = true;

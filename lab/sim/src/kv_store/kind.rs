@@ -72,6 +72,8 @@ impl Kind for KvStore {
         "members with dropped hints",
         "members with conflicts",
         "requests with an unknown outcome",
+        "restores",
+        "restores resumed",
         "full disks",
         "pauses longer than every timeout",
         "lost volumes of Raft voters",
@@ -135,6 +137,9 @@ impl Kind for KvStore {
         for node in &mut world.nodes[world.kind.parameters.members..] {
             node.is_wanted = false;
         }
+        if let Some(keys) = world.kind.parameters.restored_keys {
+            world.prepare_restore(keys);
+        }
         world.reconcile();
         if world.is_scripted() {
             return;
@@ -164,6 +169,7 @@ impl Kind for KvStore {
 
     fn start(world: &mut World, at: usize) -> Process {
         world.check_synced_writes(at);
+        world.start_loader(at);
         world.new_process(at)
     }
 
@@ -192,6 +198,8 @@ impl Kind for KvStore {
             Event::FreeSpace(at) => world.set_disk_full(at, false),
             Event::Reconcile => world.reconcile(),
             Event::Backup => world.start_backup(),
+            Event::Import => world.import(),
+            Event::PollLoader(at) => world.poll_loader(at),
         }
     }
 
@@ -214,6 +222,9 @@ impl Kind for KvStore {
     }
 
     fn lagging(world: &World) -> Option<String> {
+        if world.is_restoring() {
+            return Some("the restore does not end".into());
+        }
         let awaits_convergence = world.kind.parameters.awaits_convergence;
         let missing = world.not_replicated().filter(|_| awaits_convergence);
         missing.or_else(|| world.lagging_voter())

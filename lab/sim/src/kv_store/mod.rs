@@ -11,7 +11,7 @@
 //! | `commands`, `audit` | check the ranges' logs and stored state |
 //! | `availability` | the causes that a failed request may have |
 //! | `backup`, `liveness` | backups under load, and convergence |
-//! | `restore` | tests of a restore under crashes, and of its spread over the members |
+//! | `restore`, `restore_spread` | runs that begin with a restore, and a test of its spread over the members |
 //! | `slow_commits` | tests of progress while every Raft commit is slow |
 //! | `plan` | the chaos lab's plans |
 
@@ -35,8 +35,9 @@ mod pending_writes;
 mod plan;
 mod process;
 mod random_requests;
-#[cfg(test)]
 mod restore;
+#[cfg(test)]
+mod restore_spread;
 #[cfg(test)]
 mod slow_commits;
 mod state;

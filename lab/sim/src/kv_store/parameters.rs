@@ -32,6 +32,8 @@ pub(super) struct Parameters {
     pub has_backups: bool,
     pub has_strong_requests: bool,
     pub dynamodb: Option<Settings>,
+    /// The size of the backup, in a run that begins with a restore.
+    pub restored_keys: Option<usize>,
     /// Whether small ranges split by load and merge again while the faults last.
     pub has_frequent_merges: bool,
     /// Whether each process draws its own queue sizes and retry intervals.
@@ -95,6 +97,7 @@ impl Parameters {
             has_backups: rng.bool(),
             has_strong_requests: true,
             dynamodb: None,
+            restored_keys: None,
             has_frequent_merges: false,
             has_small_limits: false,
             awaits_convergence: true,
@@ -155,6 +158,10 @@ impl Parameters {
             // Each stream record would otherwise fill much of a range.
             drawn.placement.split_bytes *= 2;
             drawn.placement.merge_bytes *= 2;
+        }
+        if drawn.dynamodb.is_none() && rng.u8(..12) == 0 {
+            // The largest backups make the last range move.
+            drawn.restored_keys = Some(8 + draw_size(rng, 100));
         }
         if rng.u8(..16) == 0 {
             return drawn.slow(ms(rng.u64(8..=20)));

@@ -9,7 +9,7 @@ use quorate_multi_raft_core::ReplicaChange;
 use quorate_store::StateStore;
 use quorate_wire::kv_store::SEEDS;
 
-use super::state::{Event, Process, World};
+use super::state::{Event, Loader, Process, World};
 use crate::harness::metered;
 use crate::queue::ms;
 
@@ -53,6 +53,7 @@ impl World {
             dynamodb: None,
             knows_replicas: false,
             outputs: 0,
+            loader: Loader::default(),
             exit_by: None,
         }
     }
@@ -163,12 +164,11 @@ impl World {
     fn execute(&mut self, at: usize, effect: Effect) {
         match effect {
             Effect::Reply { token, result } => self.on_result(token, result),
-            #[cfg(test)]
-            Effect::CallResult { token, result } if self.kind.restore.is_some() => {
-                self.kind
-                    .restore
-                    .get_or_insert_default()
-                    .insert(token, result);
+            Effect::CallResult { token, result }
+                if (self.nodes[at].process.as_ref())
+                    .is_some_and(|it| it.loader.call == Some(token)) =>
+            {
+                self.on_loader_result(at, result)
             }
             Effect::CallResult { result, .. } => self.on_backup_result(result),
             Effect::Send { to, message } => {

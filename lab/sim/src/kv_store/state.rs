@@ -9,6 +9,8 @@ use quorate_kv_store_core::api::{Error, Page, Request, Response, Stamp};
 use quorate_kv_store_core::backup::Export;
 use quorate_kv_store_core::keys::Class;
 use quorate_kv_store_core::node::{Input, Node, Store};
+use quorate_kv_store_core::range::Entry;
+use quorate_kv_store_core::restore::Load;
 use quorate_multi_raft_core::GroupId;
 use quorate_raft::MemberId;
 use quorate_wire::kv_store::Resize;
@@ -50,9 +52,7 @@ pub struct KvStore {
     /// The results of a test's own requests, by token.
     #[cfg(test)]
     pub(super) results: BTreeMap<u64, Result<Response, Error>>,
-    /// Set in a test of a restore, which the model does not follow.
-    #[cfg(test)]
-    pub(super) restore: Option<super::restore::CallResults>,
+    pub(super) restore: Option<Restore>,
     pub(super) served_in_a_row: usize,
     pub(super) oracle: Oracle,
     pub(super) log: CommandLog,
@@ -86,7 +86,6 @@ impl KvStore {
             requests: BTreeMap::new(),
             #[cfg(test)]
             results: BTreeMap::new(),
-            #[cfg(test)]
             restore: None,
             served_in_a_row: 0,
             oracle: Oracle::new(parameters.replication_factor),
@@ -133,6 +132,7 @@ pub struct Process {
     pub(super) knows_replicas: bool,
     /// The number of results that the node has returned, and of its Raft requests.
     pub(super) outputs: u64,
+    pub(super) loader: Loader,
     /// After SIGTERM, the end of the drain.
     pub(super) exit_by: Option<Time>,
 }
@@ -154,6 +154,9 @@ pub enum Event {
     FreeSpace(usize),
     Reconcile,
     Backup,
+    /// The first member verifies the backup, and creates the empty store.
+    Import,
+    PollLoader(usize),
 }
 
 pub(super) struct RecordedWorkload {
@@ -191,6 +194,33 @@ pub(super) struct RunningBackup {
     pub started_at: Time,
     pub since: Position,
     pub page: Page,
+}
+
+/// The restore with which a run begins.
+#[derive(Default)]
+pub(super) struct Restore {
+    pub backup: Vec<Entry>,
+    /// How many of its records the ranges have committed.
+    pub loaded: usize,
+    /// When the metadata group's leader knew of the end.
+    pub ended_at: Option<Time>,
+    #[cfg(test)]
+    pub ignores_placement: bool,
+}
+
+impl Restore {
+    pub fn is_loaded(&self) -> bool {
+        self.loaded == self.backup.len()
+    }
+}
+
+/// A member's attempt to load the backup.
+#[derive(Default)]
+pub(super) struct Loader {
+    pub load: Option<Load>,
+    pub next_block: u64,
+    /// The token of the call in progress.
+    pub call: Option<u64>,
 }
 
 /// What the ranges have committed.

@@ -47,6 +47,10 @@ quorate_planted::bugs! {
     AppendsNotOrderedBySubject,
     /// A sealed changelog accepts appends.
     SealIgnored,
+    /// The last range of a restore applies a batch that begins at an earlier position.
+    RestoreRepeatsBatch,
+    /// A loader resumes a restore at the block after the one with the next key.
+    RestoreSkipsBlock,
     /// A replica's second confirmation of an eventual write counts towards `w`.
     ConfirmationCountsTwice,
     /// A leader deletes a pending write once it has proposed it, even if that never commits.

@@ -2,7 +2,7 @@
 //!
 //! One member checks the whole backup ([`RestorePlan`]), and creates a store with one empty range.
 //! The metadata group's leader then sends the records, in key order, through the log of the last
-//! range ([`Batcher`]). That range starts a new last range whenever it is full. Placement moves the
+//! range ([`Load`]). That range starts a new last range whenever it is full. Placement moves the
 //! last range from member to member, so the full ones are spread without being copied.
 //!
 //! # Invariants
@@ -10,18 +10,21 @@
 //! - A batch applies only at the position that the last range has reached. A repeated batch, or one
 //!   of a deposed leader, therefore neither skips a key nor overwrites a later write.
 
+use std::collections::VecDeque;
 use std::io;
 
 use bytes::Bytes;
 use quorate_multi_raft_core::{GroupId, metadata};
 use quorate_store::StateError;
 
-use crate::api::Version;
+use crate::api::{Error, Version};
 use crate::keys;
 use crate::placement::{FIRST_RANGE, restoring_metadata};
+use crate::planted::planted;
 use crate::range::layout::{self, STATE, decode, encode};
 use crate::range::{
-    Descriptor, Entry, RangeState, Record, RestoreBatch, RestorePosition, RestoreState,
+    Descriptor, Entry, Op, Outcome, RangeState, Record, Request, Response, RestoreBatch,
+    RestorePosition, RestoreState,
 };
 
 /// A batch ends with the record that reaches this size, or half a range's.
@@ -106,6 +109,110 @@ impl RestorePlan {
             ),
             (metadata::GROUP, restoring_metadata(backup, last_id + 1)),
         ]
+    }
+}
+
+/// One attempt of a loader to send the rest of a backup. After it stops or fails, another begins.
+#[derive(Debug)]
+pub struct Load {
+    offset: u64,
+    /// `None` once no more blocks will be read.
+    batcher: Option<Batcher>,
+    batches: VecDeque<RestoreBatch>,
+    /// Where the last batch that was sent ends.
+    sent_until: Bytes,
+}
+
+/// What a [`Load`] needs next.
+#[derive(Debug)]
+pub enum LoadStep {
+    /// Pass the backup's next block to [`Load::on_block`].
+    Read,
+    /// Send the request, and pass its response to [`Load::on_response`].
+    Send(Request),
+    /// Placement has not kept up. Ask again later.
+    Wait,
+    /// The attempt has ended.
+    Stop,
+}
+
+/// The restore's state after a batch; `None` if the last range is complete.
+fn state_after(response: Response) -> Result<Option<RestoreState>, Error> {
+    match response.into_outcome()? {
+        Outcome::Restoring(state) => Ok(Some(state)),
+        Outcome::Done(()) => Ok(None),
+        outcome => Err(Error::Unavailable(format!(
+            "the last range sent the unexpected response {outcome:?}"
+        ))),
+    }
+}
+
+impl Load {
+    /// Asks the last range for its position.
+    pub fn first_request() -> Request {
+        Op::Restore(RestoreBatch::default()).into()
+    }
+
+    /// Takes the response to [`Self::first_request`]. `None` means that all records are loaded, and
+    /// that the metadata group must [record the end](crate::placement::finish_restore).
+    pub fn resume(response: Response) -> Result<Option<Self>, Error> {
+        Ok(state_after(response)?.map(|state| Self {
+            offset: state.position.offset,
+            batcher: Some(Batcher::new(&state)),
+            batches: VecDeque::new(),
+            sent_until: state.position.key,
+        }))
+    }
+
+    /// The offset of the first block to read.
+    pub fn offset(&self) -> u64 {
+        if planted!(RestoreSkipsBlock) && self.offset > 0 {
+            return self.offset + 1;
+        }
+        self.offset
+    }
+
+    /// `restore` is `None` once this member is not the loader.
+    pub fn next_step(&mut self, restore: Option<&RestoreStatus>) -> LoadStep {
+        let Some(restore) = restore else {
+            return LoadStep::Stop;
+        };
+        if self.batches.is_empty() && self.batcher.is_some() {
+            return LoadStep::Read;
+        }
+        if !self.batches.is_empty() && !restore.may_load {
+            return LoadStep::Wait;
+        }
+        let Some(batch) = self.batches.pop_front() else {
+            return LoadStep::Stop;
+        };
+        self.sent_until = batch.end.key.clone();
+        LoadStep::Send(Op::Restore(batch).into())
+    }
+
+    /// Takes a block's offset and records, or `None` at the end of the backup.
+    pub fn on_block(
+        &mut self,
+        block: Option<(u64, Vec<(Bytes, Bytes)>)>,
+    ) -> Result<(), StateError> {
+        let mut batcher = self.batcher.take().expect("a block was requested");
+        if let Some((offset, records)) = block {
+            self.batches.extend(batcher.push(offset, records)?);
+            self.batcher = Some(batcher);
+        } else {
+            self.batches.push_back(batcher.finish());
+        }
+        Ok(())
+    }
+
+    /// Takes the response to a batch.
+    pub fn on_response(&mut self, response: Response) -> Result<(), Error> {
+        // A deposed loader's batch may have moved the position elsewhere.
+        if state_after(response)?.is_none_or(|it| it.position.key != self.sent_until) {
+            self.batcher = None;
+            self.batches.clear();
+        }
+        Ok(())
     }
 }
 

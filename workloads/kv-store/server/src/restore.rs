@@ -9,8 +9,8 @@ use quorate_kv_store_core::api::Error;
 use quorate_kv_store_core::level;
 use quorate_kv_store_core::node::NodeStatus;
 use quorate_kv_store_core::placement::finish_restore;
-use quorate_kv_store_core::range::{Op, Outcome, RestoreBatch, RestoreState};
-use quorate_kv_store_core::restore::{Batcher, RestorePlan, RestoreStatus};
+use quorate_kv_store_core::range::{Request, Response};
+use quorate_kv_store_core::restore::{Load, LoadStep, RestorePlan, RestoreStatus};
 use quorate_member_runtime::backup::{Backup, Backups, RESTORING};
 use quorate_multi_raft_core::{Import, Reply, metadata};
 use tokio::sync::watch;
@@ -83,26 +83,26 @@ impl Loader {
         let Some(RestoreStatus { backup: wanted, .. }) = self.restore() else {
             return Ok(());
         };
-        let Some(state) = self.send(RestoreBatch::default())? else {
+        let Some(mut load) = Load::resume(self.send(&Load::first_request())?)? else {
             return self.finish(&wanted);
         };
         let backup = self.open(&wanted)?;
         let _progress = self.backups.show_progress(RESTORING, &backup);
-        let mut reader = backup.read_from(state.position.offset)?;
-        let mut batcher = Batcher::new(&state);
-        tracing::info!(
-            backup = wanted,
-            offset = state.position.offset,
-            "loading a backup"
-        );
-        while let Some(block) = reader.next_block()? {
-            for batch in batcher.push(block.offset, block.records)? {
-                if !self.send_in_turn(batch)? {
-                    return Ok(());
+        let mut reader = backup.read_from(load.offset())?;
+        tracing::info!(backup = wanted, offset = load.offset(), "loading a backup");
+        loop {
+            match load.next_step(self.restore().as_ref()) {
+                LoadStep::Read => {
+                    load.on_block(reader.next_block()?.map(|it| (it.offset, it.records)))?
                 }
+                LoadStep::Send(request) => {
+                    load.on_response(self.send(&request)?)?;
+                    self.backups.clear_restore_error();
+                }
+                LoadStep::Wait => std::thread::sleep(POLL_INTERVAL),
+                LoadStep::Stop => return Ok(()),
             }
         }
-        self.send_in_turn(batcher.finish()).map(drop)
     }
 
     fn open(&self, wanted: &str) -> Result<Backup> {
@@ -116,35 +116,12 @@ impl Loader {
         })
     }
 
-    /// Waits for placement, and sends a batch. Returns whether the next batch can follow.
-    fn send_in_turn(&self, batch: RestoreBatch) -> Result<bool> {
-        loop {
-            match self.restore() {
-                None => return Ok(false),
-                Some(restore) if restore.may_load => break,
-                Some(_) => std::thread::sleep(POLL_INTERVAL),
-            }
-        }
-        let end = batch.end.key.clone();
-        let state = self.send(batch)?;
-        self.backups.clear_restore_error();
-        // A deposed loader's batch may have moved the position elsewhere.
-        Ok(state.is_some_and(|it| it.position.key == end))
-    }
-
-    /// Returns the state after the batch; `None` if the last range is complete.
-    fn send(&self, batch: RestoreBatch) -> Result<Option<RestoreState>> {
-        let request = Op::Restore(batch).into();
-        let response = match call_blocking(&self.store, &request, self.range_timeout) {
+    fn send(&self, request: &Request) -> Result<Response> {
+        match call_blocking(&self.store, request, self.range_timeout) {
             Err(error) if error.downcast_ref() == Some(&Error::ReadOnly) => {
                 bail!("a member's volume is full: raise spec.storage.size or spec.replicas")
             }
-            response => response?,
-        };
-        match response.into_outcome()? {
-            Outcome::Restoring(state) => Ok(Some(state)),
-            Outcome::Done(()) => Ok(None),
-            outcome => bail!("the last range sent the unexpected response {outcome:?}"),
+            response => response,
         }
     }
 

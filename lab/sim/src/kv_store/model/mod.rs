@@ -50,6 +50,7 @@ impl Model {
             (Op::Fold(fold), _) => return self.fold(group, &fold.entries),
             (Op::Expire(_), _) => return self.expire(group),
             (Op::Purge(purge), _) => self.purge(group, purge),
+            (Op::Restore(batch), _) => return self.restore(group, batch),
             (Op::Split(split), _) => self.split(group, split),
             (Op::Freeze(expected), _) => self.unchanged_range(group, expected).is_frozen = true,
             (Op::Seal(expected), _) => self.unchanged_range(group, expected).is_sealed = true,

@@ -3,8 +3,11 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use prost::Message as _;
 use quorate_kv_store_core::keys;
-use quorate_kv_store_core::range::{Descriptor, Op, Purge, RangeState, Record, Split};
+use quorate_kv_store_core::range::{
+    Descriptor, Entry, Op, Purge, RangeState, Record, RestoreBatch, Split,
+};
 use quorate_multi_raft_core::GroupId;
 
 use super::keyspace::Model;
@@ -69,6 +72,44 @@ impl Model {
         right.descriptor.start = split.key.clone();
         right.descriptor.id = split.child;
         self.ranges.insert(split.child, right);
+    }
+
+    /// Loads a batch if it begins at the range's position. A full range starts the next one.
+    pub(super) fn restore(&mut self, group: GroupId, batch: &RestoreBatch) -> Vec<Entry> {
+        let range = self.range(group);
+        let is_next = batch.start < batch.end.key;
+        let Some(mut restore) =
+            (range.restore).take_if(|it| is_next && it.position.key == batch.start)
+        else {
+            return Vec::new();
+        };
+        let (descriptor, version) = (range.descriptor.clone(), range.version);
+        let mut writes = batch.entries.clone();
+        for write in &mut writes {
+            write.record.version = version;
+            self.store(group, write.clone());
+        }
+        restore.position = batch.end.clone();
+        if restore.position.key == keys::MAX {
+            return writes;
+        }
+        let records = self.records.range(descriptor.start.clone()..);
+        let bytes: usize = records.map(|(key, it)| key.len() + it.encoded_len()).sum();
+        let mut last = group;
+        if bytes as u64 >= restore.range_bytes && group < restore.last_id {
+            last += 1;
+            let key = batch.end.key.clone();
+            self.split(
+                group,
+                &Split {
+                    descriptor,
+                    key,
+                    child: last,
+                },
+            );
+        }
+        self.range(last).restore = Some(restore);
+        writes
     }
 
     pub(super) fn merge(&mut self, group: GroupId, right: GroupId) {

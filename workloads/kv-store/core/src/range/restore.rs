@@ -7,6 +7,7 @@ use super::request::RestoreBatch;
 use super::response::Outcome;
 use super::state::{Descriptor, Entry, RangeState, RestoreState};
 use super::writer::RangeWriter;
+use crate::planted::planted;
 use crate::{changelog, keys};
 
 impl RangeWriter<'_, '_, '_> {
@@ -14,6 +15,9 @@ impl RangeWriter<'_, '_, '_> {
         let Some(mut restore) = self.state.restore.clone() else {
             return Ok(Outcome::Done(()));
         };
+        if planted!(RestoreRepeatsBatch) && batch.start < batch.end.key {
+            restore.position.key = batch.start.clone();
+        }
         if batch.start != restore.position.key || batch.end.key <= batch.start {
             return Ok(Outcome::Restoring(restore));
         }
