@@ -87,6 +87,11 @@ impl Parameters {
             // Until the upgrade, ranges then prepare in sequence.
             group.feature_level = level::PARALLEL_COMMIT;
         }
+        if self.dynamodb.is_some_and(|table| !table.adds_stream) {
+            // The table cannot be created earlier.
+            group.feature_level = level::STREAMS;
+            group.upgrade_at = 0;
+        }
         if self.restored_keys.is_some() {
             // A restored store starts at this level.
             group.feature_level = level::REPLICATED_RESTORE;

@@ -163,6 +163,7 @@ impl Workload {
         let stream = json!({ "StreamEnabled": true, "StreamViewType": "NEW_AND_OLD_IMAGES" });
         let mut body = json!({ "TableName": TABLE });
         let operation = match self.table.definition {
+            None if !allows_streams && !settings.adds_stream => return None,
             None => {
                 body["BillingMode"] = "PAY_PER_REQUEST".into();
                 body["KeySchema"] = hash_key("p");
@@ -171,7 +172,7 @@ impl Workload {
                     body["AttributeDefinitions"] = json!([attribute("p"), attribute("g")]);
                     body["GlobalSecondaryIndexes"] = json!([index]);
                 }
-                if allows_streams && !settings.adds_stream {
+                if !settings.adds_stream {
                     body["StreamSpecification"] = stream;
                 }
                 "CreateTable"

@@ -31,7 +31,7 @@ impl Frame {
     pub fn has_only_idempotent_responses(&self) -> bool {
         let is_idempotent = |envelope: &Envelope| match &envelope.message {
             Some(Message::Response(response)) => response.response.is_some(),
-            Some(Message::Eventual(message)) => message.has_only_responses(),
+            Some(Message::Eventual(message)) => message.has_only_idempotent_responses(),
             _ => false,
         };
         self.heartbeat.is_none() && self.envelopes.iter().all(is_idempotent)

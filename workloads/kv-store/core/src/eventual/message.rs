@@ -14,12 +14,13 @@ pub struct Message {
 }
 
 impl Message {
-    /// Whether it has only responses to writes, reads and collections.
-    pub(crate) fn has_only_responses(&self) -> bool {
+    /// Whether it has only responses to writes and collections. A repeated response to a read is
+    /// harmless too, but makes its coordinator ask further replicas.
+    pub(crate) fn has_only_idempotent_responses(&self) -> bool {
         self.envelopes.iter().all(|envelope| {
             matches!(
                 envelope.body,
-                Some(Body::ReplicateResponse(_) | Body::ReadResponse(_) | Body::CollectResponse(_))
+                Some(Body::ReplicateResponse(_) | Body::CollectResponse(_))
             )
         })
     }
