@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use crate::catalog::{self, Catalog};
 use crate::error::Result;
 use crate::layout::{self, SpaceId};
+use crate::planted::planted;
 use crate::stream::{registry, resharding};
 use crate::table::{Statistics, Table, Ttl};
 use crate::timers::{self, Timer};
@@ -51,6 +52,10 @@ struct Job {
     space: SpaceId,
     cursor: Vec<u8>,
     counted: Statistics,
+    /// Where a backfill continues to check the entries of new indexes. `None` once it has moved on
+    /// to the items. Release 0.5 ignores the field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    entry_cursor: Option<Vec<u8>>,
 }
 
 /// The operation that starts a job, or restarts it from the first key.
@@ -60,6 +65,7 @@ pub fn start(task: Task, table: &Table, space: SpaceId) -> Operation {
         table: table.name.clone(),
         space,
         cursor: layout::space(space),
+        entry_cursor: (task == Task::Backfill).then(Vec::new),
         counted: Statistics::default(),
     }
     .save()
@@ -132,6 +138,7 @@ async fn expire_items(catalog: &Arc<Catalog>) {
                 table,
                 space,
                 cursor: timers::prefix(space),
+                entry_cursor: None,
                 counted: Statistics::default(),
             };
             if running.len() >= MAX_RUNNING_JOBS {
@@ -257,6 +264,10 @@ impl Job {
 
     /// Processes one page, and returns the next cursor.
     async fn step(&mut self, catalog: &Catalog) -> Result<Option<Bytes>> {
+        if let Some(start) = self.entry_cursor.take() {
+            self.entry_cursor = self.delete_orphans(catalog, start.into()).await?;
+            return Ok(Some(self.cursor.clone().into()));
+        }
         let timers = layout::with_prefix(&timers::prefix(self.space));
         let is_at_timers = self.cursor >= timers.start;
         let keys = match self.task {
@@ -305,6 +316,38 @@ impl Job {
         Ok(page
             .resume
             .or((self.task == Task::Purge && !is_at_timers).then_some(timers.start)))
+    }
+
+    /// Checks one page of the entries that new indexes already have, and returns the next cursor.
+    /// A member that did not know an index yet has left the entries of the items that it changed.
+    async fn delete_orphans(&self, catalog: &Catalog, start: Bytes) -> Result<Option<Vec<u8>>> {
+        if planted!(OrphanedEntriesKept) {
+            return Ok(None);
+        }
+        let Some((table, _)) = self.table(catalog).await? else {
+            return Ok(None);
+        };
+        let new_indexes = table.indexes.iter().filter(|it| it.is_backfilling);
+        let spaces = new_indexes.map(|it| layout::with_prefix(&layout::space(it.key.id)));
+        let remaining = spaces.filter(|keys| keys.end > start);
+        let Some(keys) = remaining.min_by_key(|keys| keys.start.clone()) else {
+            return Ok(None);
+        };
+        let scan = layout::scan(keys.start.max(start)..keys.end, BACKFILL_STEP_ITEMS);
+        let page = catalog.store.scan(&scan, ReadLevel::Strong).await?;
+        let table = Arc::new(table);
+        let mut writes = Vec::new();
+        for stored in page.items {
+            let entry = codec::decode(&stored.value)?;
+            let key = table.store_key(None, &entry)?;
+            writes.push(Write::new(
+                Arc::clone(&table),
+                key,
+                Change::Reindex(Some(entry)),
+            ));
+        }
+        execute_all(catalog, writes).await?;
+        Ok(Some(page.resume.unwrap_or(scan.end).to_vec()))
     }
 
     async fn expire(&self, catalog: &Catalog, timers: Vec<api::Item>) -> Result<()> {

@@ -9,6 +9,8 @@ quorate_planted::bugs! {
     TokenNotStored,
     /// A write that changes an index key leaves the old entry.
     OldIndexEntryKept,
+    /// A backfill keeps the entries whose items a member changed before it knew of the index.
+    OrphanedEntriesKept,
     /// A write that a backfill has overtaken is not indexed afterwards.
     SlowWriteNotRepaired,
     /// A write that changes an item's index key has no stream record.

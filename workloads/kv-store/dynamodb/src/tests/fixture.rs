@@ -237,6 +237,21 @@ impl Fixture {
         }
     }
 
+    /// A member on the same store that keeps each definition that it has read.
+    pub fn with_endless_leases(&self) -> Self {
+        let timing = Timing {
+            lease: Duration::MAX,
+            job_delay: Duration::MAX,
+        };
+        let Catalog {
+            runtime, config, ..
+        } = &*self.api.catalog;
+        Self {
+            store: self.store.clone(),
+            api: DynamoDb::new(self.store.clone(), runtime.clone(), timing, *config),
+        }
+    }
+
     /// Operations on one table get its name.
     pub async fn call(&self, operation: &str, body: Json) -> Result<Json> {
         self.call_within(operation, body, None).await

@@ -105,6 +105,24 @@ async fn a_write_that_outlasts_the_backfill_is_indexed() {
 }
 
 #[tokio::test]
+async fn a_backfill_deletes_the_entries_that_a_member_with_the_old_definition_has_left() {
+    let db = Fixture::new("N").await;
+    let unaware = db.with_endless_leases();
+    unaware.put(0, number(0)).await;
+    db.ok("UpdateTable", new_index()).await;
+    // The entries fill more than one page.
+    for sort_key in 0..5 {
+        db.put(sort_key, number(1)).await;
+        unaware
+            .ok("DeleteItem", json!({ "Key": key(sort_key) }))
+            .await;
+    }
+    unaware.put(0, number(2)).await;
+    db.finish_jobs().await;
+    assert_eq!(entries(&db).await, [item(0, number(2))]);
+}
+
+#[tokio::test]
 async fn another_member_resumes_a_stalled_job() {
     let db = Fixture::new("N").await;
     db.put(1, number(1)).await;

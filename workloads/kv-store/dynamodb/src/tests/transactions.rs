@@ -1,14 +1,9 @@
 //! Conflicts, idempotency and partial failures of writes.
 
-use std::sync::Arc;
-use std::time::Duration;
-
 use quorate_kv_store_core::api;
 use serde_json::{Value as Json, json};
 
 use super::fixture::{Fixture, item, key, number};
-use crate::DynamoDb;
-use crate::catalog::{Catalog, Timing};
 
 pub fn increment(sort_key: u32) -> Json {
     json!({
@@ -111,20 +106,7 @@ async fn the_unprocessed_items_of_a_batch_can_be_sent_again() {
 async fn a_transaction_reads_all_its_items_at_once() {
     let db = Fixture::new("N").await;
     // With a cached definition, only the items are read.
-    let timing = Timing {
-        lease: Duration::MAX,
-        job_delay: Duration::MAX,
-    };
-    let catalog = Arc::new(Catalog::new(
-        db.store.clone(),
-        db.api.catalog.runtime.clone(),
-        timing,
-        db.api.catalog.config,
-    ));
-    let db = Fixture {
-        api: DynamoDb { catalog },
-        ..db
-    };
+    let db = db.with_endless_leases();
     db.put(0, number(0)).await;
     let updates = (0..20).map(|it| json!({ "Update": increment(it) }));
     db.ok(
