@@ -48,12 +48,34 @@ quorate_planted::bugs! {
     RaisesBeforePromotion,
     /// A member is restarted although it holds the only copy of some data.
     RestartsSoleCopy,
+    /// Members connect with a new side of TLS before the others accept it.
+    SkipsAcceptingPhase,
+    /// A phase of a TLS change ends before every member runs it.
+    EndsTlsPhaseEarly,
+    /// A TLS change does not wait for the bound clients.
+    TlsIgnoresClients,
+    /// Bindings get a new password before every member has loaded it.
+    BindsPasswordEarly,
+    /// An old password is withdrawn before the bound clients have the new one.
+    EndsOverlapEarly,
+    /// Authentication is turned on without a period in which anonymous clients are served.
+    RefusesAnonymousAtOnce,
+    /// The StatefulSet of a Cache's staging pod is taken for members without a password, so anonymous clients are let in.
+    TakesStagingPodForOpenMember,
+    /// A Cache's member that is silent and unready is taken for empty, and replaced without a copy of its keys.
+    ConvertsSilentMember,
+    /// A quorum is forced without a voter that does not respond, and may still have its data.
+    RebuildsWithoutSilentVoter,
+    /// A claim is deleted because the StatefulSet has shrunk, although its data has not moved.
+    DeletesUndrainedClaim,
+    /// A recreated StatefulSet has the size in the spec, and so deletes the pods that are still draining.
+    RecreatesWithoutDraining,
 }
 
 #[cfg(feature = "planted-bugs")]
 impl Bug {
     /// The bugs that only the simulation of several StatefulSets finds, not that of one Raft group.
-    pub const OF_POOLS: [Bug; 9] = [
+    pub const OF_POOLS: [Bug; 20] = [
         Bug::TrustsPreviousPodStatus,
         Bug::RecreatesPodsThatServed,
         Bug::ForgetsRollback,
@@ -63,5 +85,16 @@ impl Bug {
         Bug::BudgetBlocksRollback,
         Bug::RaisesBeforePromotion,
         Bug::RestartsSoleCopy,
+        Bug::SkipsAcceptingPhase,
+        Bug::EndsTlsPhaseEarly,
+        Bug::TlsIgnoresClients,
+        Bug::BindsPasswordEarly,
+        Bug::EndsOverlapEarly,
+        Bug::RefusesAnonymousAtOnce,
+        Bug::TakesStagingPodForOpenMember,
+        Bug::ConvertsSilentMember,
+        Bug::RebuildsWithoutSilentVoter,
+        Bug::DeletesUndrainedClaim,
+        Bug::RecreatesWithoutDraining,
     ];
 }

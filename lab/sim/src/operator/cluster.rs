@@ -12,13 +12,16 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use k8s_openapi::jiff::Timestamp;
 use quorate_dry_run::FakeApi;
 use quorate_plan::testing::group::{FakeGroup, Id};
-use quorate_plan::{AnyKind, OWNER_UID};
+use quorate_plan::{AnyKind, DependencyKey, Env, OWNER_UID, Platform};
 use quorate_statefulset_model::is_synced;
 use serde_json::{Value, json};
 
 use super::controller::Controller;
+use super::outage::Call;
 use super::parameters::Parameters;
 use super::rollout::{FAULTY_SUFFIX, RequestStats};
+use super::secrets::Secrets;
+use super::settings;
 use super::user::User;
 use crate::counters::Counters;
 
@@ -30,6 +33,9 @@ pub(super) const ADOPTED_BY: &str = "quorate.dev/adopted-by";
 
 /// When a run begins. All times are in milliseconds.
 pub(super) const START: i64 = 1_000_000;
+
+/// How long the operator's faults accompany a recovery.
+const RECOVERY_FAULT_TIME: i64 = 12_000;
 
 /// A pod's container, whether it runs or not.
 #[derive(Clone, Debug, Default)]
@@ -45,6 +51,12 @@ pub(super) struct Process {
     pub ends: Option<i64>,
     /// Until when the operator does not reach it.
     pub silent_until: i64,
+    /// When it is paused or cut off: it keeps its memory, and does nothing.
+    pub paused: Range<i64>,
+    /// It has crashed, and has not restarted yet.
+    pub has_exited: bool,
+    /// It is unready until it has loaded or copied its data.
+    pub lacks_data: bool,
     /// Until when it reports a restart blocker.
     pub busy_until: i64,
     /// Until when it is unready after a drain request.
@@ -66,6 +78,11 @@ pub(super) struct Cluster {
     pub kind: &'static dyn AnyKind,
     pub user: User,
     pub api: FakeApi,
+    pub secrets: Secrets,
+    /// The UIDs of deleted StatefulSets, with the time at which their dependents are collected.
+    pub deleted_sets: Vec<(i64, String)>,
+    /// A call of the operator that fails, and until when. An empty second part matches all.
+    pub failing_call: Option<(Call, i64)>,
     /// Something changed that the StatefulSet controller has not seen.
     pub dirty: bool,
     pub controller: Controller,
@@ -96,6 +113,9 @@ impl Cluster {
             kind,
             user,
             api: FakeApi::default(),
+            secrets: settings::secrets(),
+            deleted_sets: Vec::new(),
+            failing_call: None,
             dirty: false,
             controller: Controller::default(),
             processes: BTreeMap::new(),
@@ -135,6 +155,16 @@ impl Cluster {
             let pod = pod.filter(|_| self.rng.bool()).map(str::to_owned);
             self.target = pod.or_else(|| self.any_pod());
         }
+    }
+
+    /// The operator is still killed and reads stale objects, but the members and the spec are left alone.
+    pub fn begin_recovery_faults(&mut self) {
+        self.faults.end = self.now + RECOVERY_FAULT_TIME;
+        self.target = None;
+        self.parameters.fault_rate = 0;
+        self.parameters.aimed_faults = 0;
+        self.parameters.aimed_edits = 0;
+        self.parameters.edits.clear();
     }
 
     /// Whether a slow group leaves its configuration entry uncommitted for this tick.
@@ -251,7 +281,49 @@ impl Cluster {
 
     pub fn is_silent(&self, pod: &str) -> bool {
         let process = self.processes.get(pod);
-        process.is_some_and(|process| process.silent_until > self.now)
+        process.is_some_and(|process| process.silent_until > self.now) || self.is_paused(pod)
+    }
+
+    pub fn is_paused(&self, pod: &str) -> bool {
+        let process = self.processes.get(pod);
+        process.is_some_and(|process| process.paused.contains(&self.now))
+    }
+
+    /// When the last pause of a process ends.
+    pub fn pauses_end(&self) -> i64 {
+        let ends = self.processes.values().map(|it| it.paused.end);
+        ends.max().unwrap_or(0)
+    }
+
+    /// Reads an object by name, as the operator does.
+    pub fn read(&self, key: &DependencyKey) -> Option<Value> {
+        match key.plural {
+            "secrets" => self.secrets.read(&key.name).cloned(),
+            "certificates" => self.secrets.certificate(&key.name).cloned(),
+            "configmaps" => {
+                let mut map = json!(self.api.objects.get(&("ConfigMap", key.name.clone()))?);
+                map["metadata"]["uid"] = json!(key.name);
+                Some(map)
+            }
+            _ => None,
+        }
+    }
+
+    /// Deletes an object. The garbage collector deletes a StatefulSet's pods and claims later.
+    pub fn delete_object(&mut self, kind: &'static str, name: &str, uid: &str) -> Option<()> {
+        match kind {
+            "Secret" | "Certificate" => self.secrets.delete(kind, name, uid),
+            "StatefulSet" => {
+                let set = self.api.sets.get(name);
+                set.filter(|set| has_uid(&set.metadata, uid))?;
+                self.api.sets.remove(name);
+                let due = self.now + self.rng.i64(0..2000);
+                self.deleted_sets.push((due, uid.to_owned()));
+                self.dirty = true;
+                Some(())
+            }
+            _ => self.api.objects.remove(&(kind, name.to_owned())).map(drop),
+        }
     }
 
     /// Marks a pod as terminating. Its kubelet removes it.
@@ -289,6 +361,16 @@ impl Cluster {
         }
         self.dirty = self.api.pods.len() != pods;
         deleted
+    }
+}
+
+pub(super) fn env() -> Env {
+    Env {
+        cluster_domain: "cluster.local".into(),
+        default_image: "member".into(),
+        is_ipv6: false,
+        operator_namespace: None,
+        platform: Platform::Kubernetes,
     }
 }
 

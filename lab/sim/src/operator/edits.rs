@@ -9,6 +9,7 @@ use super::cluster::Cluster;
 use super::members::Members;
 use super::parameters::weighted;
 use super::rollout::{BROKEN, Policy, user_response};
+use super::settings::{self, Bursts, Setting};
 use super::user::{Edit, Storage, User};
 
 /// A user with a random initial spec.
@@ -47,6 +48,7 @@ pub(super) fn step<M: Members>(members: &mut M, cluster: &mut Cluster) {
         return;
     }
     clear_claims(cluster);
+    Bursts::step(cluster);
     let may_edit = !cluster.parameters.edits.is_empty();
     let risky = members.risky_edit(cluster).filter(|_| may_edit);
     if let Some(risky) = risky
@@ -76,6 +78,12 @@ pub(super) fn step<M: Members>(members: &mut M, cluster: &mut Cluster) {
     } else if !cluster.user.is_done() {
         revert(cluster);
     } else if may_edit && cluster.faults_allowed() {
+        if !cluster.user.settings.is_empty() && cluster.rng.u8(..4) > 0 {
+            if let Some(what) = settings::edit(cluster) {
+                write_spec(cluster, what);
+            }
+            return;
+        }
         let risky = risky.filter(|_| cluster.rng.bool());
         let drawn = weighted(&mut cluster.rng, &cluster.parameters.edits);
         edit::<M>(cluster, risky.unwrap_or(M::SCENARIOS.edits[drawn].1));
@@ -97,7 +105,9 @@ fn revert(cluster: &mut Cluster) {
 
 fn edit<M: Members>(cluster: &mut Cluster, edit: Edit) {
     let (user, rng) = (&mut cluster.user, &mut cluster.rng);
-    let can_roll_back = !cluster.api.resource["status"]["stable"].is_null();
+    // The replacement of a Cache's StatefulSet is no rollout, and waits for a working image.
+    let can_roll_back = !cluster.api.resource["status"]["stable"].is_null()
+        && !user.settings.contains(&Setting::Persistence);
     let what = match (edit, &mut user.storage) {
         (Edit::Scale, _) => {
             let pool = rng.usize(..user.members.len());

@@ -4,8 +4,23 @@ use quorate_statefulset_model::pod_name;
 
 use super::cluster::{Cluster, Process, replicas};
 use super::members::Members;
+use super::outage::Call;
 use super::parameters::weighted;
 use super::rollout::RequestStats;
+
+/// The calls that fail for a while.
+const FAILING_CALLS: [Call; 10] = [
+    ("observe", ""),
+    ("read", ""),
+    ("write_secret", ""),
+    ("ensure_certificate", ""),
+    ("ensure_token", ""),
+    ("apply", ""),
+    ("apply", "ConfigMap"),
+    ("apply", "StatefulSet"),
+    ("run_action", ""),
+    ("write_status", ""),
+];
 
 /// Injects at most one of the member model's faults.
 pub(super) fn inject<M: Members>(members: &mut M, cluster: &mut Cluster) {
@@ -24,7 +39,9 @@ pub(super) fn inject<M: Members>(members: &mut M, cluster: &mut Cluster) {
 pub(super) fn kill(members: &mut impl Members, cluster: &mut Cluster, pod: &str, delay: i64) {
     members.stop(cluster, pod);
     if let Some(process) = cluster.processes.get_mut(pod) {
+        process.has_exited |= process.running;
         process.running = false;
+        process.paused = 0..0;
         process.starts = process.starts.max(cluster.now + delay);
         process.request_stats = RequestStats::default();
     }
@@ -53,6 +70,35 @@ pub(super) fn evict(members: &mut impl Members, cluster: &mut Cluster) {
 
 pub(super) fn silence<M>(_: &mut M, cluster: &mut Cluster) {
     degrade(cluster, "member silent", |it| &mut it.silent_until);
+}
+
+/// Pauses a process. Some pauses outlast the operator's timeouts of up to a minute, and a few also
+/// its longest wait, which is 10 minutes.
+pub(super) fn pause<M>(_: &mut M, cluster: &mut Cluster) {
+    let Some(pod) = cluster.any_pod() else { return };
+    let (what, time) = match cluster.rng.u8(..60) {
+        0 => ("pause of over 10 minutes", 610_000..660_000),
+        1..7 => ("pause of over a minute", 61_000..75_000),
+        _ => ("short pause", 2000..20_000),
+    };
+    if cluster.running(&pod).is_some() && !cluster.is_paused(&pod) {
+        cluster.counters.add(what);
+        let time = cluster.rng.i64(time);
+        pause_for(cluster, &pod, time);
+    }
+}
+
+pub(super) fn pause_for(cluster: &mut Cluster, pod: &str, time: i64) {
+    cluster.trace(&format!("{pod} is paused for {time} ms"));
+    let process = cluster.processes.get_mut(pod).expect("it runs");
+    process.paused = cluster.now..cluster.now + time;
+}
+
+pub(super) fn fail_calls<M>(_: &mut M, cluster: &mut Cluster) {
+    let call = FAILING_CALLS[cluster.rng.usize(..FAILING_CALLS.len())];
+    let time = cluster.rng.i64(500..12_000);
+    cluster.record("calls fail", &format!("{call:?}, for {time} ms"));
+    cluster.failing_call = Some((call, cluster.now + time));
 }
 
 pub(super) fn block_restart<M>(_: &mut M, cluster: &mut Cluster) {

@@ -14,9 +14,10 @@ use quorate_plan::{
     Action, AnalysisRun, AnyKind, DependencyKey, Env, Event, ManagedCertificate, Object, Observed,
     StatusResponse, TokenSecret, is_analysed, is_pod_of,
 };
+use quorate_wire::CertificateProblem;
 use serde_json::Value;
 
-use super::cluster::{Cluster, NAME, has_uid, is_owned_by, partition, replicas, set_image};
+use super::cluster::{Cluster, NAME, env, has_uid, is_owned_by, partition, replicas, set_image};
 use super::members::Members;
 use super::observation::{MAX_RESPONSE_AGE, Observation};
 use super::outage::{Call, DRIFT_CHECK, MEMBER_STATUS};
@@ -52,7 +53,15 @@ impl<'w, M: Members> SimHost<'w, M> {
 
     /// Fails a call during its outage.
     fn admit(&mut self, call: Call) -> Result<(), HostError> {
-        self.world.outage.admit(call, self.world.cluster.now)
+        let cluster = &self.world.cluster;
+        if let Some(((method, part), until)) = cluster.failing_call
+            && cluster.now < until
+            && method == call.0
+            && ["", call.1].contains(&part)
+        {
+            return Err(timed_out());
+        }
+        self.world.outage.admit(call, cluster.now)
     }
 
     /// Between two effects, other events may happen and the operator may be killed.
@@ -122,6 +131,8 @@ impl<'w, M: Members> SimHost<'w, M> {
             first.status = Err(error.to_string());
         }
         seen.observed.metrics = self.metrics(&seen);
+        seen.observed.certificate_problem =
+            certificate_problem(&self.world.cluster, &seen.resource);
         self.seen = Observation::of(&seen, now, at < now && at <= self.world.expected_write);
         for (name, set) in &seen.observed.stateful_sets {
             let version = set.metadata.resource_version.clone();
@@ -213,7 +224,10 @@ impl<'w, M: Members> SimHost<'w, M> {
             self.world.expected_write = cluster.now;
             let result =
                 preconditions::check_apply(cluster, &self.seen, &cluster.api.sets[&name], &set);
-            self.check(&format!("{name} is applied"), result);
+            // A temporary StatefulSet has no rollout.
+            if cluster.kind.set_names(NAME).contains(&name) {
+                self.check(&format!("{name} is applied"), result);
+            }
         }
         let cluster = &mut self.world.cluster;
         self.world.members.check_apply(cluster, &set, changes_spec);
@@ -277,8 +291,18 @@ impl<'w, M: Members> SimHost<'w, M> {
                 set.filter(|set| has_uid(&set.metadata, uid))?;
                 cluster.api.orphan(name);
             }
-            // The simulated user removes no pool.
-            Action::DeleteObject { name, .. } => cluster.check(Err(format!("{name} is deleted"))),
+            // Only an edit of a setting makes an object obsolete.
+            Action::DeleteObject { name, .. } if cluster.user.settings.is_empty() => {
+                cluster.check(Err(format!("{name} is deleted")));
+            }
+            Action::DeleteObject {
+                kind, name, uid, ..
+            } => {
+                cluster.delete_object(kind, name, uid)?;
+                if *kind == "StatefulSet" {
+                    self.world.members.on_delete_set(cluster, name);
+                }
+            }
             Action::DeleteClaim { name, uid } => cluster.delete_claim(name, uid)?,
             Action::DeletePod { name, uid } if !cluster.has_pod(name, uid) => return None,
             Action::DeletePod { name, .. } => {
@@ -343,15 +367,20 @@ fn objects(cluster: &Cluster) -> Snapshot {
     }
 }
 
+/// Reports a missing TLS Secret. Those that exist are valid.
+fn certificate_problem(cluster: &Cluster, resource: &Value) -> Option<CertificateProblem> {
+    if resource["spec"]["tls"].is_null() && resource["status"]["tls"].is_null() {
+        return None;
+    }
+    let tls = cluster.kind.tls_state(resource);
+    let name = tls.secret_to_validate()?;
+    let is_missing = cluster.secrets.get(name).is_none();
+    is_missing.then(|| CertificateProblem::fatal(format!("there is no Secret `{name}`")))
+}
+
 impl<M: Members> Host for SimHost<'_, M> {
     fn env(&self) -> Env {
-        Env {
-            cluster_domain: "cluster.local".into(),
-            default_image: "member".into(),
-            is_ipv6: false,
-            operator_namespace: None,
-            platform: quorate_plan::Platform::Kubernetes,
-        }
+        env()
     }
 
     fn now(&self) -> Timestamp {
@@ -374,8 +403,17 @@ impl<M: Members> Host for SimHost<'_, M> {
         self.admit(("check_observation", ""))
     }
 
-    async fn ensure_token(&mut self, _: &TokenSecret) -> Result<(), HostError> {
-        self.admit(("ensure_token", ""))
+    async fn ensure_token(&mut self, token: &TokenSecret) -> Result<(), HostError> {
+        self.admit(("ensure_token", ""))?;
+        if self.world.cluster.secrets.get(token.name()).is_some() {
+            return Ok(());
+        }
+        self.write(|host| {
+            let cluster = &mut host.world.cluster;
+            let random = std::array::from_fn(|_| cluster.rng.u8(..));
+            cluster.secrets.write(token.build(random));
+            Ok(())
+        })
     }
 
     async fn delete_token(&mut self, _: &TokenSecret) -> Result<(), HostError> {
@@ -384,17 +422,31 @@ impl<M: Members> Host for SimHost<'_, M> {
 
     async fn ensure_certificate(
         &mut self,
-        _: &ManagedCertificate,
+        certificate: &ManagedCertificate,
     ) -> Result<Option<IssuedSecret>, HostError> {
-        self.admit(("ensure_certificate", "")).map(|()| None)
+        self.admit(("ensure_certificate", ""))?;
+        let now = self.now();
+        let issue = |host: &mut Self| host.world.cluster.secrets.issue(certificate, now);
+        if self.world.cluster.secrets.is_issued(certificate) {
+            return issue(self);
+        }
+        self.write(issue)
     }
 
-    async fn read(&mut self, _: &DependencyKey) -> Result<Option<Value>, HostError> {
-        self.admit(("read", "")).map(|()| None)
+    async fn read(&mut self, key: &DependencyKey) -> Result<Option<Value>, HostError> {
+        self.admit(("read", ""))?;
+        Ok(self.world.cluster.read(key))
     }
 
-    async fn write_secret(&mut self, _: &Secret) -> Result<Value, HostError> {
-        self.admit(("write_secret", "")).map(|()| Value::Null)
+    async fn write_secret(&mut self, secret: &Secret) -> Result<Value, HostError> {
+        self.admit(("write_secret", ""))?;
+        self.write(|host| {
+            let cluster = &mut host.world.cluster;
+            let stored = cluster.secrets.write(secret.clone());
+            let name = secret.metadata.name.as_deref().unwrap_or_default();
+            cluster.record("WriteSecret", name);
+            Ok(stored)
+        })
     }
 
     async fn apply(&mut self, object: Object) -> Result<Object, HostError> {
@@ -412,7 +464,9 @@ impl<M: Members> Host for SimHost<'_, M> {
             other if is_applied => Ok(other),
             other => {
                 let key = (other.kind(), other.name().to_owned());
-                host.world.cluster.api.objects.insert(key, other.clone());
+                let cluster = &mut host.world.cluster;
+                cluster.secrets.version += u64::from(key.0 == "ConfigMap");
+                cluster.api.objects.insert(key, other.clone());
                 Ok(other)
             }
         };

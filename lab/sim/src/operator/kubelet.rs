@@ -1,6 +1,8 @@
 //! The kubelets of the operator simulation: they start and stop member processes, and report their pods' status.
 
-use k8s_openapi::api::core::v1::{ContainerState, ContainerStateWaiting, ContainerStatus};
+use k8s_openapi::api::core::v1::{
+    ContainerState, ContainerStateTerminated, ContainerStateWaiting, ContainerStatus,
+};
 use quorate_dry_run::pod_status;
 use quorate_statefulset_model::{is_ready, is_terminating};
 
@@ -22,7 +24,10 @@ pub(super) fn step(members: &mut impl Members, cluster: &mut Cluster) {
         } else if is_due && !process.running && process.version != BROKEN {
             let running = members.start(cluster, &pod);
             let process = cluster.processes.entry(pod);
-            process.and_modify(|process| process.running = running);
+            process.and_modify(|process| {
+                process.running = running;
+                process.has_exited &= !running;
+            });
         }
     }
     for claim in cluster.api.release_claims() {
@@ -73,33 +78,53 @@ fn serve_traffic(members: &impl Members, cluster: &mut Cluster, pod: &str) {
 /// Updates a pod's status if it changed. A failed pod stays failed.
 fn report(cluster: &mut Cluster, name: &str, ready: bool) {
     let (process, now) = (&cluster.processes[name], cluster.timestamp());
-    let broken = process.version == BROKEN && process.starts <= cluster.now;
+    let containers = if process.version == BROKEN && process.starts <= cluster.now {
+        Some(vec![container(crash_loop())])
+    } else {
+        let is_reported = process.has_exited && cluster.parameters.reports_exits;
+        is_reported.then(|| vec![container(exited())])
+    };
     let Some(pod) = cluster.api.pods.get_mut(name) else {
         return;
     };
     if let Some(status) = &pod.status {
-        let is_current = is_ready(pod) == ready && status.container_statuses.is_some() == broken;
+        let is_current = is_ready(pod) == ready && status.container_statuses == containers;
         if is_current || status.phase.as_deref() == Some("Failed") {
             return;
         }
     }
     let mut status = pod_status(pod, ready, now);
-    status.container_statuses = broken.then(|| vec![crash_loop()]);
+    status.container_statuses = containers;
     pod.status = Some(status);
     cluster.dirty = true;
 }
 
-fn crash_loop() -> ContainerStatus {
+fn crash_loop() -> ContainerState {
     let waiting = ContainerStateWaiting {
         reason: Some("CrashLoopBackOff".into()),
         message: None,
     };
+    ContainerState {
+        waiting: Some(waiting),
+        ..ContainerState::default()
+    }
+}
+
+fn exited() -> ContainerState {
+    let terminated = ContainerStateTerminated {
+        exit_code: 137,
+        ..ContainerStateTerminated::default()
+    };
+    ContainerState {
+        terminated: Some(terminated),
+        ..ContainerState::default()
+    }
+}
+
+fn container(state: ContainerState) -> ContainerStatus {
     ContainerStatus {
         name: "member".into(),
-        state: Some(ContainerState {
-            waiting: Some(waiting),
-            ..ContainerState::default()
-        }),
+        state: Some(state),
         ..ContainerStatus::default()
     }
 }

@@ -98,11 +98,16 @@ pub(super) fn check_status(
     check_progress(&seen.resource, &new["rollout"]).context("status.rollout")?;
     if new["stable"] != old["stable"] {
         check_release(cluster, seen, &new["stable"]["image"]).context("status.stable")?;
+        // A phase of a TLS change ends on the pods' readiness, which implies a caught-up voter.
+        if old["tls"]["phase"].is_null() {
+            check_voters(cluster, seen).context("status.stable")?;
+        }
     }
     // A resource that is Ready stays so while the operator confirms a symptom.
     if condition_of(new, "Ready")["status"] == "True" && condition_of(new, "Unconfirmed").is_null()
     {
         check_release(cluster, seen, &seen.resource["spec"]["image"]).context("Ready")?;
+        check_voters(cluster, seen).context("Ready")?;
     }
     Ok(())
 }
@@ -137,6 +142,7 @@ pub(super) fn check_all_empty(cluster: &Cluster, seen: &Observation) -> Result<(
     let example = cluster.user.example;
     let size = seen.resource["spec"][example.pools[0].field].as_i64();
     let size = i32::try_from(size.context("the spec has no size")?)?;
+    let size = size + i32::from(seen.resource["spec"]["mode"] == "Replicated");
     let voters = match example.voters {
         Some(Voters::First(voters)) => voters.min(size),
         _ => size,
@@ -176,6 +182,11 @@ fn check_release(cluster: &Cluster, seen: &Observation, image: &Value) -> Result
             );
         }
     }
+    Ok(())
+}
+
+/// All members of the group must be ready voters that are caught up.
+fn check_voters(cluster: &Cluster, seen: &Observation) -> Result<()> {
     if cluster.user.example.voters.is_some() {
         for member in &seen.settled_leader()?.1.members {
             let is_ready = seen

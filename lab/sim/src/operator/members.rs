@@ -24,6 +24,8 @@ pub(super) struct Scenarios<M: 'static> {
     pub sizes: Option<(&'static [i32], &'static [i32])>,
     /// Whether the user recreates a deleted resource.
     pub recreates: bool,
+    /// Whether the user also edits TLS, authentication and what else `settings` has.
+    pub edits_settings: bool,
 }
 
 /// A model of the members: what they do, and what the operator must not do to them. Violations go to [`Cluster::check`].
@@ -100,6 +102,9 @@ pub(super) trait Members: Clone + Send + 'static {
 
     /// The resource was deleted and created again.
     fn on_recreate(&mut self) {}
+
+    /// The operator deletes a StatefulSet, and with it the pods.
+    fn on_delete_set(&mut self, _: &Cluster, _set: &str) {}
 
     /// May begin a disaster and the user's recovery from it, once the cluster has converged.
     fn begin_recovery(&mut self, _: &mut Cluster) -> bool {

@@ -22,6 +22,8 @@ mod pool;
 mod preconditions;
 mod rollout;
 mod run;
+mod secrets;
+mod settings;
 mod simulation;
 mod start;
 #[cfg(test)]

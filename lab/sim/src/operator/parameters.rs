@@ -24,6 +24,12 @@ pub(super) struct Parameters {
     pub replay_rate: u32,
     pub max_edit_interval: i64,
     pub max_start_delay: i64,
+    /// The longest time until a kubelet delivers a changed Secret or ConfigMap to a volume.
+    pub max_mount_delay: i64,
+    /// The longest time between two reconciles of the bound client, and between two of its restarts.
+    pub max_client_delay: i64,
+    /// Whether a kubelet reports a container's exit before it restarts it.
+    pub reports_exits: bool,
     /// The mean number of ticks for which a configuration entry stays uncommitted.
     pub commit_ticks: u32,
     /// The longest requeue delay of an operator that only waits. Reconciles are most of a run's cost.
@@ -43,6 +49,9 @@ impl Default for Parameters {
             replay_rate: 0,
             max_edit_interval: 10_000,
             max_start_delay: 1200,
+            max_mount_delay: 1000,
+            max_client_delay: 1000,
+            reports_exits: false,
             commit_ticks: 1,
             max_backoff: 0,
         }
@@ -62,6 +71,9 @@ impl Parameters {
             replay_rate: [0, 100, 300][rng.usize(..3)],
             max_edit_interval: [3000, 10_000][rng.usize(..2)],
             max_start_delay: [1, 1, 400, 1200, 1200, 5000][rng.usize(..6)],
+            max_mount_delay: [1000, 8000, 20_000][rng.usize(..3)],
+            max_client_delay: [400, 4000, 15_000][rng.usize(..3)],
+            reports_exits: rng.bool(),
             commit_ticks: [1, 1, 3, 8][rng.usize(..4)],
             max_backoff: 6000,
         }

@@ -35,6 +35,10 @@ pub(super) fn check_action(
     seen: &Observation,
     action: &Action,
 ) -> Result<()> {
+    // An overlap also ends while the resource is paused.
+    if matches!(action, Action::DeleteObject { name, .. } if name.ends_with("-overlap")) {
+        return Ok(());
+    }
     check_may_act(seen)?;
     let storage = &seen.resource["spec"]["storage"];
     match action {

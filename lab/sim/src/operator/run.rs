@@ -17,10 +17,12 @@ const LOST_GROUP_WATCH_TIME: i64 = 15_000;
 impl<M: Members> World<M> {
     /// Runs until the cluster has converged, and returns how long that took after the faults.
     pub fn run(&mut self) -> Result<i64, String> {
+        let mut pauses_end: i64 = 0;
         loop {
             self.tick()?;
             let (members, cluster) = (&mut self.members, &mut self.cluster);
-            let elapsed = cluster.now - cluster.faults.end;
+            pauses_end = pauses_end.max(cluster.pauses_end().min(cluster.now + 1));
+            let elapsed = cluster.now - cluster.faults.end.max(pauses_end);
             if elapsed < 0 {
                 continue;
             }
@@ -35,7 +37,9 @@ impl<M: Members> World<M> {
                 cluster.counters.add("unrecoverable");
                 return Ok(0);
             }
-            if elapsed > CONVERGENCE_TIMEOUT {
+            // A change of TLS is three rollouts, and may have to wait for the end of another.
+            let rollouts = if cluster.user.has_client { 4 } else { 1 };
+            if elapsed > rollouts * CONVERGENCE_TIMEOUT {
                 let progress = &condition(cluster, "Progressing")["message"];
                 return Err(format!("it does not converge: {divergence} ({progress})"));
             }
@@ -46,6 +50,8 @@ impl<M: Members> World<M> {
     pub fn tick(&mut self) -> Result<(), String> {
         self.cluster.now += 200;
         self.collect_garbage();
+        self.collect_dependents_of_sets();
+        self.cluster.secrets.step(self.cluster.now);
         let serial = self.cluster.api.serial;
         edits::step(&mut self.members, &mut self.cluster);
         if self.cluster.api.serial != serial {
@@ -96,6 +102,24 @@ impl<M: Members> World<M> {
         cluster.api.collect_garbage(cluster.timestamp());
     }
 
+    /// Deletes the pods and the claims that a deleted StatefulSet owned.
+    fn collect_dependents_of_sets(&mut self) {
+        let cluster = &mut self.cluster;
+        let now = cluster.now;
+        for (_, set) in Vec::from_iter(cluster.deleted_sets.extract_if(.., |it| it.0 <= now)) {
+            for (name, pod) in cluster.api.pods.clone() {
+                if is_owned_by(&pod.metadata, &set) {
+                    self.members.terminate(cluster, &name);
+                }
+            }
+            for (name, claim) in cluster.api.claims.clone() {
+                if is_owned_by(&claim.metadata, &set) {
+                    cluster.delete_claim(&name, &claim.metadata.uid.unwrap_or_default());
+                }
+            }
+        }
+    }
+
     /// Runs one reconcile.
     pub fn reconcile(&mut self) {
         let mut expectations = std::mem::take(&mut self.expectations);
@@ -133,7 +157,9 @@ impl<M: Members> World<M> {
             }
             Err(_) => 400,
         };
-        let backoff = (3 * (cluster.now - self.last_write)).min(cluster.parameters.max_backoff);
+        let limit = (cluster.pauses_end() - cluster.now) / 8;
+        let limit = limit.max(cluster.parameters.max_backoff);
+        let backoff = (3 * (cluster.now - self.last_write)).min(limit);
         self.next_reconcile = cluster.now + pause.max(backoff) + cluster.rng.i64(0..200);
     }
 }

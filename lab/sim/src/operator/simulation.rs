@@ -11,6 +11,8 @@ use super::group::{Group, KIND};
 use super::members::Members;
 use super::pool::Pool;
 #[cfg(feature = "planted-bugs")]
+use super::pool::{MEMBER_BUG, MemberBug};
+#[cfg(feature = "planted-bugs")]
 use super::start::plant;
 use super::world::World;
 use crate::counters::Counters;
@@ -83,7 +85,37 @@ const GROUP_COVERAGE: &[&str] = &[
     "group rebuilt",
 ];
 
-const POOL_COVERAGE: &[&str] = &["all pods crashed", "late analysis", "slow drain"];
+const POOL_COVERAGE: &[&str] = &[
+    "all pods crashed",
+    "late analysis",
+    "slow drain",
+    "StatefulSet orphaned during a drain",
+    "StatefulSet scaled during a drain",
+    "DeleteClaim",
+    "calls fail",
+    "short pause",
+    "pause of over a minute",
+    "pause of over 10 minutes",
+    "edit: TLS on",
+    "edit: TLS off",
+    "edit: issuer",
+    "edit: authentication on",
+    "edit: authentication off",
+    "edit: another password Secret",
+    "edit: password",
+    "edit: persistence",
+    "edit: mode",
+    "faults resume during a change",
+    "WriteSecret",
+    "DeleteObject",
+    "volume refreshed",
+    "client pod started",
+    "keys uploaded",
+    "keys downloaded",
+    "crash after an upload",
+    "rebuild refused",
+    "quorum forced",
+];
 
 /// The planner's table tests cover certificates, and a burning error budget with no other wait.
 const UNIT_TESTED: [Refusal; 3] = [
@@ -196,7 +228,10 @@ impl Simulation for Pools {
                 Planted::RestartIgnoresLag,
             ];
             let own = shared.into_iter().chain(Planted::OF_POOLS);
-            own.map(|bug| Bug::of(bug, plant)).collect()
+            let of_member = Bug::of(MemberBug::OverwritesStagedKeys, |bug| MEMBER_BUG.set(bug));
+            own.map(|bug| Bug::of(bug, plant))
+                .chain([of_member])
+                .collect()
         }
     }
 }

@@ -13,6 +13,7 @@ use super::controller::Controller;
 use super::edits::any_user;
 use super::members::Members;
 use super::parameters::Parameters;
+use super::settings;
 use super::user::{Storage, User};
 use super::world::World;
 use crate::counters::Counters;
@@ -22,7 +23,7 @@ use crate::harness::draw_run_length;
 const FAULT_TIME: u64 = 6000;
 
 thread_local! {
-    /// Worlds by member model, kind and size. Each depends on nothing else, so neither does a seed.
+    /// Worlds by member model, kind and spec. Each depends on nothing else, so neither does a seed.
     static READY: RefCell<BTreeMap<String, Box<dyn Any>>> = const { RefCell::new(BTreeMap::new()) };
 }
 
@@ -37,7 +38,10 @@ impl<M: Members> World<M> {
     /// A run whose spec and faults are drawn from a seed.
     pub fn from_seed(kind: &'static dyn AnyKind, seed: u64, print: bool) -> Result<Self, String> {
         let mut rng = Rng::with_seed(seed);
-        let user = any_user::<M>(kind.example(), &mut rng);
+        let mut user = any_user::<M>(kind.example(), &mut rng);
+        if M::SCENARIOS.edits_settings {
+            settings::draw(kind, &mut user, &mut rng);
+        }
         // Without a Raft group to form, a new cluster is cheap.
         let new_one_in = if kind.example().voters.is_some() {
             5
@@ -49,6 +53,9 @@ impl<M: Members> World<M> {
         } else {
             Self::ready(kind, &user, print)?
         };
+        if M::SCENARIOS.edits_settings {
+            settings::draw_retention(kind, &mut user, &mut rng);
+        }
         let cluster = &mut world.cluster;
         cluster.print = print;
         cluster.counters = Counters::default();
@@ -69,12 +76,15 @@ impl<M: Members> World<M> {
 
     fn ready(kind: &'static dyn AnyKind, user: &User, print: bool) -> Result<Self, String> {
         let model = std::any::type_name::<M>();
-        let key = format!("{model} {} {:?}", kind.names().kind, user.members);
+        let spec = (&user.members, &user.fields, user.has_client);
+        let key = format!("{model} {} {spec:?}", kind.names().kind);
         let cached = READY.with_borrow(|all| all.get(&key)?.downcast_ref::<Self>().cloned());
         if let Some(world) = cached {
             return Ok(world);
         }
         let mut creator = User::new(user.example, user.members.clone());
+        creator.fields.clone_from(&user.fields);
+        creator.has_client = user.has_client;
         creator.storage = user.storage.map(|storage| Storage {
             deletes: (false, false),
             ..storage

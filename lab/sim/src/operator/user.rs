@@ -4,6 +4,7 @@ use quorate_plan::testing::Example;
 use serde_json::{Value, json};
 
 use super::rollout::{FAULTY_SUFFIX, Policy, is_bad};
+use super::settings::{Bursts, Setting};
 
 pub(super) const FIRST_VERSION: &str = "1.0.1";
 
@@ -59,6 +60,13 @@ pub(super) struct User {
     pub clears_claims: Option<i64>,
     /// Further fields of the spec.
     pub fields: Vec<(&'static str, Value)>,
+    /// The settings that the user edits.
+    pub settings: Vec<Setting>,
+    /// Whether a WebApp is bound to the resource.
+    pub has_client: bool,
+    /// `spec.tls` before its last edit.
+    pub previous_tls: Option<Value>,
+    pub bursts: Bursts,
 }
 
 impl User {
@@ -81,11 +89,31 @@ impl User {
             adopts_claims: false,
             clears_claims: None,
             fields: Vec::new(),
+            settings: Vec::new(),
+            has_client: false,
+            previous_tls: None,
+            bursts: Bursts::default(),
+        }
+    }
+
+    pub fn get(&self, field: &str) -> Option<&Value> {
+        Some(&self.fields.iter().find(|it| it.0 == field)?.1)
+    }
+
+    /// Sets one of the further fields. Null removes it.
+    pub fn set(&mut self, field: &'static str, value: Value) {
+        self.fields.retain(|it| it.0 != field);
+        if !value.is_null() {
+            self.fields.push((field, value));
         }
     }
 
     pub fn spec(&self) -> Value {
         let mut spec = self.example.sized(&self.members);
+        if spec["mode"] == "Replicated" {
+            // A Cache's field does not count the primary.
+            spec["replicas"] = json!(self.members[0] - 1);
+        }
         spec["image"] = json!(format!("member:{}", self.version));
         if !self.omits_version || self.version == FIRST_VERSION {
             spec["version"] = json!(self.version);

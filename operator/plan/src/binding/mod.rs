@@ -120,7 +120,8 @@ pub(crate) fn shared_password(
 /// What a client needs to connect to one resource.
 #[derive(Clone, Default)]
 pub struct Binding {
-    pub(crate) entries: BTreeMap<String, String>,
+    /// The content of its Secret.
+    pub entries: BTreeMap<String, String>,
     /// The entry of each environment variable.
     pub(crate) variables: BTreeMap<String, String>,
     /// See [`Auth::NeedsUser`].
@@ -207,7 +208,7 @@ impl Binding {
     }
 
     /// What a client reports once all its pods have this binding.
-    pub(crate) fn loaded(&self) -> LoadedBinding {
+    pub fn loaded(&self) -> LoadedBinding {
         LoadedBinding {
             overlap_revision: self.overlap_revision,
             tls: self.entries.get("ssl").is_some_and(|it| it == "true"),

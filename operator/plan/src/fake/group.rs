@@ -455,6 +455,25 @@ impl FakeGroup {
         Ok(())
     }
 
+    /// Makes these members the only ones, and lets the one with the longest log lead.
+    #[cfg(feature = "testing")]
+    pub fn force_quorum(&mut self, survivors: &BTreeSet<Id>) {
+        let logs = self.held.iter().filter(|(id, _)| survivors.contains(id));
+        let Some((&leader, &own)) = logs.max_by_key(|(_, held)| **held) else {
+            return;
+        };
+        self.configurations.retain(|it| it.index <= own);
+        let old = self.configurations.last().into_iter();
+        let old = old.flat_map(|it| &it.members);
+        let voters = old.filter(|it| survivors.contains(&it.id)).cloned();
+        let voters = voters.collect();
+        self.term += 1;
+        self.leader = Some(leader);
+        self.last = own;
+        self.commit = self.commit.min(own);
+        self.change(leader, voters);
+    }
+
     /// Raises the feature level.
     ///
     /// # Errors

@@ -16,6 +16,7 @@ use serde::Deserialize as _;
 use super::predicates::is_alone;
 use super::rebuild::{has_damaged_log, is_running};
 use super::{Group, marks};
+use crate::planted::planted;
 use crate::pool::repair::restart;
 use crate::pool::{Member, Reason, Step, data_reset, may_reconcile};
 use crate::{Action, KindStatus};
@@ -129,7 +130,10 @@ impl<'a> Group<'a> {
 
     /// The voters that have their data, once all others have shown that they do not.
     fn surviving_voters(&self) -> Result<Vec<Member<'a>>, String> {
-        let silent: Vec<_> = self.voter_pods().filter(|it| it.status.is_none()).collect();
+        let mut silent: Vec<_> = self.voter_pods().filter(|it| it.status.is_none()).collect();
+        if planted!(RebuildsWithoutSilentVoter) {
+            silent.clear();
+        }
         if !silent.is_empty() {
             return Err(format!(
                 "there is no response from {}, which may still have data: bring it back, or delete its claim and its pod \

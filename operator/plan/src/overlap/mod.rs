@@ -25,6 +25,7 @@ use quorate_api::{ConditionType, LoadedBinding, OverlapStatus, Status, UsedResou
 use serde_json::Value;
 
 use crate::binding::{Auth, BindingSpec, BoundClient, COMPONENT, Request, lagging};
+use crate::planted::planted;
 use crate::reason::Reason;
 use crate::{DependencyReader, Event, MetadataPatch, Observed, Pool, SecretChanges};
 use members::ServingMember;
@@ -58,10 +59,26 @@ pub(crate) struct Rotation<'a> {
 /// Whether applying these pools turns authentication on.
 pub(crate) fn turns_on_authentication(pools: &[Pool], observed: &Observed) -> bool {
     let sets = observed.stateful_sets.values();
-    let mut templates = sets
-        .filter_map(|set| set.spec.as_ref()?.template.spec.as_ref())
-        .peekable();
+    let templates = sets.filter_map(|set| set.spec.as_ref()?.template.spec.as_ref());
+    if planted!(TakesStagingPodForOpenMember) {
+        let templates = Vec::from_iter(templates);
+        let is_open = !templates.is_empty() && templates.into_iter().all(mount::is_open);
+        return mount::wants_passwords(&pools[0]) && is_open;
+    }
+    // A Cache's staging pod checks no password, and for a while has the only StatefulSet.
+    let mut templates = templates.filter(|it| mount::serves_clients(it)).peekable();
     mount::wants_passwords(&pools[0]) && templates.peek().is_some() && templates.all(mount::is_open)
+}
+
+/// Whether a pod below a partition is missing. It returns at the previous revision.
+fn lacks_fenced_pod(observed: &Observed) -> bool {
+    observed.stateful_sets.iter().any(|(name, set)| {
+        let fenced = set.spec.as_ref().and_then(|spec| {
+            let rolling = spec.update_strategy.as_ref()?.rolling_update.as_ref()?;
+            rolling.partition.min(spec.replicas)
+        });
+        (0..fenced.unwrap_or(0)).any(|it| !observed.pods.contains_key(&format!("{name}-{it}")))
+    })
 }
 
 impl<'a> Rotation<'a> {
@@ -155,6 +172,9 @@ impl<'a> Rotation<'a> {
                 is_in_bindings: true,
             });
         }
+        if planted!(RefusesAnonymousAtOnce) {
+            state.anonymous = None;
+        }
         let mut holders = Holders::new();
         let misses = reader.misses;
         for client in &self.observed.clients {
@@ -186,6 +206,13 @@ impl<'a> Rotation<'a> {
     fn advance(&self, state: &mut State, members: &[ServingMember<'_>], holders: &Holders<'_>) {
         let revision = state.revision;
         if !state.are_bindings_current() {
+            if planted!(BindsPasswordEarly) {
+                state.update_bindings();
+            }
+            // That pod may check no passwords, and a Redis or Kafka client fails if it sends one there.
+            if state.has_anonymous_bindings() && lacks_fenced_pod(self.observed) {
+                return;
+            }
             let is_loaded = |it: &ServingMember<'_>| !it.lags(revision) && !mount::is_open(it.pod);
             if members.iter().all(is_loaded) && members.iter().any(|it| it.revision().is_some()) {
                 state.update_bindings();
@@ -197,6 +224,9 @@ impl<'a> Rotation<'a> {
             state.anonymous = None;
         }
         for (principal, clients) in holders {
+            if planted!(EndsOverlapEarly) {
+                state.end(principal);
+            }
             if lagging(clients.iter().copied(), is_current).is_empty() {
                 state.end(principal);
             }

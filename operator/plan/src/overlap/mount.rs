@@ -86,15 +86,17 @@ pub(super) fn is_mounted(pod: &PodSpec) -> bool {
     has_volume(pod, &[VOLUME])
 }
 
-/// Whether a pod checks or sends a password, and does not mount the Secret.
-pub(super) fn is_lacking(pod: &PodSpec) -> bool {
+pub(super) fn serves_clients(pod: &PodSpec) -> bool {
     let mut ports = pod
         .containers
         .iter()
         .flat_map(|it| it.ports.iter().flatten());
     ports.any(|port| port.name.as_deref() == Some("client"))
-        && (checks_passwords(pod) || sends_password(pod))
-        && !is_mounted(pod)
+}
+
+/// Whether a pod checks or sends a password, and does not mount the Secret.
+pub(super) fn is_lacking(pod: &PodSpec) -> bool {
+    serves_clients(pod) && (checks_passwords(pod) || sends_password(pod)) && !is_mounted(pod)
 }
 
 /// Whether a pod asks clients for no credentials at all.

@@ -11,6 +11,7 @@ use super::step::{Reason, Step};
 use super::view::View;
 use crate::common::claim_owner::{CLUSTER_ID, annotation};
 use crate::common::inherited;
+use crate::planted::planted;
 use crate::{Action, MetadataPatch, Platform};
 
 /// Annotations that keep Argo CD from deleting a retained claim. With label tracking, it takes an
@@ -114,7 +115,11 @@ pub fn release(member_set: &dyn MemberSet<'_>) -> Step {
         return Step::default();
     };
     // The StatefulSet may have been scaled or recreated by hand, so its size proves no drain.
-    let Some(drained_from) = view.pool.drained_from else {
+    let mut drained_from = view.pool.drained_from;
+    if planted!(DeletesUndrainedClaim) {
+        drained_from = Some(0);
+    }
+    let Some(drained_from) = drained_from else {
         return Step::default();
     };
     let first = replicas.max(floor).max(view.wanted()).max(drained_from);

@@ -299,6 +299,9 @@ impl<'a> View<'a> {
     pub fn base_stage(&self, min_replicas: i32) -> PoolStage {
         // A recreated StatefulSet adopts all pods. It would delete surplus ones without a drain.
         let adopted = || {
+            if planted!(RecreatesWithoutDraining) {
+                return 0;
+            }
             let mut members = self.members.values();
             let last = members.rfind(|member| member.pod.is_some() && !member.is_terminating());
             last.map_or(0, |member| member.ordinal + 1)

@@ -9,6 +9,7 @@ use super::cleanup::deletions;
 use super::secrets::authorities;
 use super::state::{Source, TlsState, has_peers};
 use crate::binding::{CA_ENTRY, ca_digest, lagging};
+use crate::planted::planted;
 use crate::pool::{rollout, version_numbers};
 use crate::{
     Action, Decision, DependencyReader, Env, Event, KindStatus, Observed, Pool, Reason, View,
@@ -168,6 +169,9 @@ impl Transition<'_> {
     }
 
     fn is_rolled_out(&self, status: &Status) -> bool {
+        if planted!(EndsTlsPhaseEarly) {
+            return status.ready_replicas > 0;
+        }
         // The reason is another one while a repair, a canary or a rollout is in progress.
         let progressing = condition(&status.conditions, ConditionType::Progressing);
         progressing.is_some_and(|it| it.reason == Reason::CHANGING_TLS.name())
@@ -247,6 +251,9 @@ impl Transition<'_> {
     /// Clients must trust a new CA before members present it. They can change their scheme only
     /// after all members accept both, which is one phase later.
     fn late_clients(&self, status: &mut Status, events: &mut Vec<Event>) -> Option<String> {
+        if planted!(TlsIgnoresClients) {
+            return None;
+        }
         let state = self.state();
         let hold = self.meta.annotations.as_ref().and_then(|it| it.get(HOLD));
         let other = if state.phase == Some(Accepting) {

@@ -3,6 +3,7 @@
 use quorate_api::TlsPhase::{self, Accepting, Closing, Preparing, Switching};
 
 use super::state::TlsState;
+use crate::planted::planted;
 
 impl TlsState {
     fn entering(&self, phase: TlsPhase) -> Self {
@@ -30,6 +31,9 @@ impl TlsState {
                 standby: self.target_source(),
                 ..self.entering(Preparing)
             },
+            Some(Preparing) if planted!(SkipsAcceptingPhase) && !self.is_last_phase() => {
+                self.entering(Switching).swapped()
+            }
             Some(Preparing) if !self.is_last_phase() => self.entering(Accepting),
             Some(Accepting) => self.entering(Switching).swapped(),
             Some(Switching) => self.entering(Closing),

@@ -35,6 +35,7 @@ impl Members for Group {
         ],
         sizes: Some((&[1, 3, 3, 3, 5], &[1, 1, 1, 3, 3, 3, 5, 5, 5, 7])),
         recreates: true,
+        edits_settings: false,
     };
 
     fn new(_: &mut Cluster) -> Self {

@@ -14,9 +14,6 @@ use crate::operator::cluster::{ADOPTED_BY, Cluster};
 const CLUSTER_ID: &str = "quorate.dev/cluster-id";
 const SUPERSEDED_BY: &str = "quorate.dev/superseded-by";
 
-/// How long transient faults accompany a recovery, in milliseconds.
-const FAULT_TIME: i64 = 12_000;
-
 /// Begins the seed's recovery, if the converged cluster allows it.
 pub(super) fn begin(group: &mut Group, cluster: &mut Cluster) -> bool {
     let recovery = group.planned_recovery.take();
@@ -33,13 +30,7 @@ pub(super) fn begin(group: &mut Group, cluster: &mut Cluster) -> bool {
         Some(Recovery::Rebuild) if user.members[0] > 1 => lose_quorum(group, cluster),
         _ => return false,
     }
-    // The operator is still killed and reads stale objects, but no further disk fails.
-    cluster.faults.end = cluster.now + FAULT_TIME;
-    cluster.target = None;
-    cluster.parameters.fault_rate = 0;
-    cluster.parameters.aimed_faults = 0;
-    cluster.parameters.aimed_edits = 0;
-    cluster.parameters.edits.clear();
+    cluster.begin_recovery_faults();
     group.disturbs_rollouts = false;
     group.lost_good_revision = false;
     true

@@ -16,10 +16,11 @@ use crate::operator::cluster::{
     Cluster, NAME, has_same_template, has_uid, partition, replicas, set_image, update_revision,
 };
 
-/// Whether a member is ready and not recently drained.
+/// Whether a member is ready, has its data and was not recently drained.
 pub(super) fn is_ready(cluster: &Cluster, members: &FakeMembers, pod: &str) -> bool {
     let process = cluster.processes.get(pod);
-    process.is_some_and(|process| process.drained_until <= cluster.now) && members.is_ready(pod)
+    process.is_some_and(|it| it.drained_until <= cluster.now && !it.lacks_data)
+        && members.is_ready(pod)
 }
 
 #[derive(Clone, Debug, Default)]

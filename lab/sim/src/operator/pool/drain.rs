@@ -1,11 +1,13 @@
 //! A leader that takes time to move the data off leaving members. The planner's fake members finish
 //! at once, so they get a request with the current size first, and the real one later.
 
+use k8s_openapi::api::apps::v1::StatefulSet;
 use quorate_dry_run::set_of;
 use quorate_plan::testing::FakeMembers;
+use quorate_statefulset_model::ordinal;
 use quorate_wire::MemberRequest;
 
-use crate::operator::cluster::{Cluster, replicas};
+use crate::operator::cluster::{Cluster, NAME, replicas};
 
 /// The field of each kind's request that holds the number of members.
 const SIZE_FIELDS: [&str; 2] = ["brokers", "replicas"];
@@ -16,6 +18,8 @@ pub(super) struct Drain {
     pub needed: i64,
     /// The request in progress, with its end and its size.
     pending: Option<(i64, i64, MemberRequest)>,
+    /// Whether the user may still change the StatefulSet by hand during a drain.
+    pub is_disturbed: bool,
 }
 
 impl Drain {
@@ -49,10 +53,56 @@ impl Drain {
         members.handle_kind_request(&request.path, &body)
     }
 
-    pub fn step(&mut self, members: &mut FakeMembers, now: i64) {
+    /// Whether this pod, or the claim of that name, holds data that has not moved yet.
+    pub fn holds_data(&self, pod: &str) -> bool {
+        ordinal(set_of(pod), pod).is_some_and(|it| i64::from(it) < self.needed)
+    }
+
+    pub fn step(&mut self, members: &mut FakeMembers, cluster: &mut Cluster) {
+        let now = cluster.now;
+        if let Some((_, size, _)) = self.pending
+            && self.is_disturbed
+            && cluster.rng.u8(..8) == 0
+        {
+            self.is_disturbed = false;
+            disturb(cluster, size);
+        }
         if let Some((_, size, request)) = self.pending.take_if(|(end, ..)| *end <= now) {
             self.needed = size;
             members.handle_kind_request(&request.path, &request.body);
         }
     }
+}
+
+/// Scales the StatefulSet to the size in the spec, or deletes it with `--cascade=orphan`.
+fn disturb(cluster: &mut Cluster, size: i64) {
+    let name = cluster.kind.set_names(NAME).swap_remove(0);
+    let Some(mut set) = cluster
+        .api
+        .sets
+        .get(&name)
+        .filter(|it| has_one_revision(it))
+        .cloned()
+    else {
+        return;
+    };
+    cluster.dirty = true;
+    if cluster.rng.bool() {
+        cluster.record("StatefulSet orphaned during a drain", &name);
+        let pods = cluster.api.pods.values();
+        cluster
+            .orphans
+            .extend(pods.filter_map(|it| it.metadata.uid.clone()));
+        return cluster.api.orphan(&name);
+    }
+    cluster.record("StatefulSet scaled during a drain", &name);
+    set.spec.get_or_insert_default().replicas = i32::try_from(size).ok();
+    let (version, now) = (set.metadata.resource_version.clone(), cluster.timestamp());
+    let applied = cluster.api.apply(set, version.as_deref(), now);
+    applied.expect("the version is current");
+}
+
+fn has_one_revision(set: &StatefulSet) -> bool {
+    let mut status = set.status.iter();
+    status.any(|it| it.current_revision == it.update_revision)
 }

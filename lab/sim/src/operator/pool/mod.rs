@@ -4,27 +4,45 @@
 mod argo;
 mod backups;
 mod checker;
+mod client;
+mod connections;
 mod drain;
+mod endpoint;
+mod keys;
+mod mounts;
+mod rebuild;
 
 use fastrand::Rng;
 use k8s_openapi::api::apps::v1::StatefulSet;
+use quorate_dry_run::set_of;
 use quorate_engine::Snapshot;
 use quorate_plan::testing::FakeMembers;
 use quorate_plan::testing::group::FakeGroup;
 use quorate_plan::{Action, AnalysisRun, ErrorBudget};
-use quorate_statefulset_model::pod_name;
+use quorate_statefulset_model::{ordinal, pod_name, revision_of};
 use quorate_wire::{BACKUP_REQUEST, GroupRequest, MemberRequest, MemberStatus, RestartBlocker};
 use serde_json::Value;
 
-use super::cluster::{Cluster, NAME, Process, has_same_template, replicas};
-use super::faults::{block_last_pods, block_restart, crash, crash_all, evict, silence};
+use super::cluster::{Cluster, NAME, Process, has_same_template, partition, replicas};
+use super::faults::{
+    block_last_pods, block_restart, crash, crash_all, evict, fail_calls, kill, pause, silence,
+};
 use super::members::{Members, Scenarios};
 use super::rollout::BROKEN;
+use super::settings::{is_cache, is_released};
 use super::user::{Edit, FIRST_VERSION};
 use argo::AnalysisRuns;
 use backups::Backups;
 use checker::{Checker, is_ready};
+use connections::Connections;
 use drain::Drain;
+use keys::{Keyspace, is_staging_set};
+#[cfg(feature = "planted-bugs")]
+pub(super) use keys::{MEMBER_BUG, MemberBug};
+use rebuild::{FORCE_QUORUM, Rebuild};
+
+/// How long a paused member's pod stays ready, in milliseconds.
+const PROBE_TIME: i64 = 4000;
 
 #[derive(Clone, Debug)]
 pub(super) struct Pool {
@@ -33,6 +51,14 @@ pub(super) struct Pool {
     argo: AnalysisRuns,
     backups: Backups,
     drain: Drain,
+    connections: Connections,
+    /// Only a Cache has one.
+    keyspace: Option<Keyspace>,
+    /// Whether the first member that uploads its keys then crashes.
+    crashes_after_upload: bool,
+    /// Whether the run ends with a rebuild, if the kind has one.
+    plans_rebuild: bool,
+    rebuild: Option<Rebuild>,
     /// Whether an edit finds the pods busy that it restarts or removes first.
     is_busy_at_edits: bool,
     /// The generation of the spec in the last tick.
@@ -43,9 +69,21 @@ impl Pool {
     /// A pod leaves only without data. A pool without a group starts afresh only if no pod works.
     fn check_scale_in(&self, cluster: &Cluster, set: &StatefulSet) -> Result<(), String> {
         let name = set.metadata.name.as_deref().unwrap_or_default();
+        if !cluster.api.sets.contains_key(name) {
+            let mut pods = self.members.running().filter(|pod| set_of(pod) == name);
+            let is_dropped = |pod: &&String| {
+                let stays = cluster.processes[*pod].ends.is_none();
+                stays && self.drain.holds_data(pod) && ordinal(name, pod) >= Some(replicas(set))
+            };
+            if let Some(pod) = pods.find(is_dropped) {
+                return Err(format!(
+                    "the recreated {name} drops {pod}, which holds data"
+                ));
+            }
+        }
         for ordinal in replicas(set)..cluster.api.sets.get(name).map_or(0, replicas) {
             let pod = pod_name(name, ordinal);
-            if i64::from(ordinal) < self.drain.needed {
+            if self.drain.holds_data(&pod) {
                 return Err(format!("{pod} is scaled in while it holds data"));
             }
             let works = cluster
@@ -57,6 +95,35 @@ impl Pool {
             }
         }
         Ok(())
+    }
+
+    /// Takes a member out of its group while it is paused and unready.
+    fn follow_pauses(&mut self, cluster: &mut Cluster) {
+        for (pod, process) in cluster.processes.iter().filter(|(_, it)| it.running) {
+            let is_out =
+                (process.paused.start + PROBE_TIME..process.paused.end).contains(&cluster.now);
+            if is_out {
+                self.members.stop(pod);
+            } else if !self.members.is_running(pod) {
+                let fresh = cluster.rng.u64(1..);
+                self.members
+                    .start(pod, &process.disk, &process.version, fresh);
+            }
+        }
+    }
+
+    /// Checks that the restart of a Cache's member loses no keys.
+    fn check_keys(&self, cluster: &Cluster, pod: &str) -> Result<(), String> {
+        let Some(keyspace) = self
+            .keyspace
+            .as_ref()
+            .filter(|_| cluster.running(pod).is_some())
+        else {
+            return Ok(());
+        };
+        keyspace
+            .check_restart(cluster, pod)
+            .map_err(|why| why.to_string())
     }
 
     /// For tests that edit objects behind the operator's back, so that violations are not the operator's fault.
@@ -79,6 +146,8 @@ impl Members for Pool {
             (3, silence),
             (3, block_restart),
             (2, crash_all),
+            (3, pause),
+            (3, fail_calls),
         ],
         replays: false,
         edits: &[
@@ -91,6 +160,7 @@ impl Members for Pool {
         ],
         sizes: None,
         recreates: false,
+        edits_settings: true,
     };
 
     fn new(cluster: &mut Cluster) -> Self {
@@ -101,6 +171,11 @@ impl Members for Pool {
             argo: AnalysisRuns::new(false),
             backups: Backups::default(),
             drain: Drain::default(),
+            connections: Connections::default(),
+            keyspace: is_cache(kind).then(Keyspace::default),
+            crashes_after_upload: false,
+            plans_rebuild: false,
+            rebuild: None,
             is_busy_at_edits: false,
             generation: 0,
         }
@@ -109,6 +184,9 @@ impl Members for Pool {
     fn draw(&mut self, rng: &mut Rng) {
         self.argo = AnalysisRuns::new(rng.u8(..3) == 0);
         self.is_busy_at_edits = rng.bool();
+        self.drain.is_disturbed = rng.u8(..4) > 0;
+        self.crashes_after_upload = rng.u8(..3) == 0;
+        self.plans_rebuild = rng.u8(..4) == 0;
     }
 
     fn group(&self) -> &FakeGroup {
@@ -116,9 +194,19 @@ impl Members for Pool {
     }
 
     fn start(&mut self, cluster: &mut Cluster, pod: &str) -> bool {
+        if !self.connections.start(cluster, pod) {
+            return false;
+        }
+        if let Some(keyspace) = &mut self.keyspace {
+            keyspace.start(cluster, pod, &self.connections.mounts[pod]);
+        }
         let Process { disk, version, .. } = &cluster.processes[pod];
         self.members.start(pod, disk, version, cluster.rng.u64(1..));
-        self.members.is_running(pod)
+        let runs = self.members.is_running(pod);
+        if !runs {
+            self.stop(cluster, pod);
+        }
+        runs
     }
 
     fn hand_over(&mut self, _: &Cluster, pod: &str) {
@@ -127,13 +215,20 @@ impl Members for Pool {
 
     fn stop(&mut self, _: &Cluster, pod: &str) {
         self.members.stop(pod);
+        if let Some(keyspace) = &mut self.keyspace {
+            keyspace.stop(pod);
+        }
     }
 
     fn lose_disk(&mut self, disk: &str) {
         self.members.lose_disk(disk);
+        if let Some(keyspace) = &mut self.keyspace {
+            keyspace.lose_disk(disk);
+        }
     }
 
     fn step(&mut self, cluster: &mut Cluster) {
+        self.follow_pauses(cluster);
         if !cluster.delays_commit(&self.members.group, &self.members.alive()) {
             let stepped = self.members.step(&mut cluster.rng);
             cluster.check(stepped);
@@ -144,7 +239,23 @@ impl Members for Pool {
         {
             block_last_pods(cluster);
         }
-        self.drain.step(&mut self.members, cluster.now);
+        self.drain.step(&mut self.members, cluster);
+        self.connections.step(cluster);
+        if let Some(keyspace) = &mut self.keyspace {
+            let has_leader = self.members.group.leader.is_some();
+            let stepped = keyspace.step(cluster, &self.connections.mounts, has_leader);
+            cluster.check(stepped.map_err(|why| why.to_string()));
+            if let Some(pod) = keyspace.last_upload.take()
+                && std::mem::take(&mut self.crashes_after_upload)
+            {
+                cluster.record("crash after an upload", &pod);
+                let delay = cluster.rng.i64(200..2000);
+                kill(self, cluster, &pod, delay);
+            }
+        }
+        if let Some(rebuild) = &mut self.rebuild {
+            rebuild.step(&self.members, cluster);
+        }
         self.argo
             .scrape(cluster, |pod| is_ready(cluster, &self.members, pod));
     }
@@ -167,13 +278,23 @@ impl Members for Pool {
             message: "it has work in progress".into(),
             blocks_rollback: !self.members.is_grouped(pod),
         };
+        let mut status = match &self.keyspace {
+            Some(keyspace) => {
+                let mut status = self.members.status(pod)?;
+                keyspace.report(pod, status.kind_status.get_or_insert_default());
+                status
+            }
+            None => self
+                .members
+                .status_with_files(pod, cluster.api.objects.values())?,
+        };
+        let mounts = self.connections.mounts.get(pod);
+        status.overlap_revision = mounts.map(|it| endpoint::overlap(it).revision);
         Some(MemberStatus {
             ready: self.is_ready(cluster, pod),
             restart_blockers: Vec::from_iter(is_busy.then_some(work)),
             backup: self.backups.status(cluster, pod),
-            ..self
-                .members
-                .status_with_files(pod, cluster.api.objects.values())?
+            ..status
         })
     }
 
@@ -192,8 +313,21 @@ impl Members for Pool {
             process.drained_until = cluster.now + 3000;
             return Ok(());
         }
+        if request.name == FORCE_QUORUM {
+            match &mut self.rebuild {
+                Some(rebuild) => rebuild.force_quorum(&mut self.members, cluster, pod, request),
+                None => cluster.check(Err("a quorum is forced without a request".into())),
+            }
+            return Ok(());
+        }
         let Some(request) = GroupRequest::parse(&request.path, &request.body) else {
-            let is_known = self.drain.handle(&mut self.members, cluster, pod, request);
+            // The `replicas` in a Cache's request are not its size.
+            let is_known = if self.keyspace.is_some() {
+                self.members
+                    .handle_kind_request(&request.path, &request.body)
+            } else {
+                self.drain.handle(&mut self.members, cluster, pod, request)
+            };
             return is_known.then_some(()).ok_or("no such request".into());
         };
         let done = self.members.handle_request(pod, &request);
@@ -225,18 +359,34 @@ impl Members for Pool {
             remaining: Some(0.5),
             is_burning: Some(burns),
         });
+        seen.observed
+            .clients
+            .clone_from(&self.connections.client.reported);
         seen.observed.argo = self.argo.view(cluster);
     }
 
     fn check_apply(&mut self, cluster: &mut Cluster, set: &StatefulSet, _: bool) {
+        let name = set.metadata.name.as_deref().unwrap_or_default();
+        if is_staging_set(name) {
+            return;
+        }
+        let voters = cluster.user.example.voters;
+        if voters.is_some() && !self.members.has_group() && !cluster.api.sets.contains_key(name) {
+            // A Cache gets its StatefulSet for mode `Replicated`. The old members are gone.
+            let uid = cluster.resource_uid();
+            self.members = FakeMembers::new(cluster.kind, voters, "default", NAME, uid);
+        }
+        let fenced = cluster.api.sets.get(name).map_or(0, partition);
+        for pod in (partition(set)..fenced).map(|ordinal| pod_name(name, ordinal)) {
+            let revision = cluster.api.pods.get(&pod).map(revision_of);
+            if revision.is_some_and(|it| it != cluster.api.update_revision(set)) {
+                cluster.check(self.check_keys(cluster, &pod));
+            }
+        }
         cluster.check(self.checker.check_apply(&cluster.api, &self.members, set));
         cluster.check(self.check_scale_in(cluster, set));
         // A first revision that is superseded while it is down looks like one that never ran.
-        let live = set
-            .metadata
-            .name
-            .as_ref()
-            .and_then(|name| cluster.api.sets.get(name));
+        let live = cluster.api.sets.get(name);
         if cluster.api.resource["status"]["stable"].is_null()
             && live.is_some_and(|live| !has_same_template(live, set))
             && cluster.chance(750)
@@ -249,7 +399,10 @@ impl Members for Pool {
     /// revision becomes the StatefulSet's current one, so its rollback looks like an upgrade.
     fn risky_edit(&self, cluster: &Cluster) -> Option<Edit> {
         let user = &cluster.user;
-        if user.version != FIRST_VERSION || cluster.api.pods.is_empty() {
+        if cluster.api.sets.keys().any(|it| is_staging_set(it)) {
+            // The old members then stay, with their keys staged.
+            Some(Edit::Pause)
+        } else if user.version != FIRST_VERSION || cluster.api.pods.is_empty() {
             None
         } else if cluster.api.resource["status"]["stable"].is_null() {
             Some(Edit::Upgrade)
@@ -259,13 +412,31 @@ impl Members for Pool {
     }
 
     fn check_action(&mut self, cluster: &mut Cluster, action: &Action) {
+        let checked = self.connections.check_action(cluster, action);
+        let mut rebuild = self.rebuild.iter();
+        let checked =
+            checked.and(rebuild.try_for_each(|it| it.check_action(&self.members, action)));
+        cluster.check(checked.map_err(|why| format!("{why:#}")));
         let checked = match action {
+            // The pods of a replaced StatefulSet go together. The keyspace checks their end.
+            Action::DeletePod { name, .. }
+                if self.keyspace.is_some() && !cluster.api.sets.contains_key(set_of(name)) =>
+            {
+                Ok(())
+            }
             Action::DeletePod { name, uid } if cluster.has_pod(name, uid) => {
                 let restart = self.checker.check_restart(&self.members, name);
-                restart.and(
-                    self.checker
-                        .check_disruption(&cluster.api, &self.members, name),
-                )
+                restart
+                    .and(self.check_keys(cluster, name))
+                    .and(
+                        self.checker
+                            .check_disruption(&cluster.api, &self.members, name),
+                    )
+            }
+            Action::DeleteClaim { name, .. }
+                if self.rebuild.is_none() && self.drain.holds_data(name) =>
+            {
+                Err(format!("{name} is deleted while it holds data"))
             }
             // The user never expands volumes here.
             Action::GrowClaim { .. } | Action::OwnPod { .. } | Action::OrphanSet { .. } => {
@@ -287,7 +458,45 @@ impl Members for Pool {
         self.argo.create(cluster, run);
     }
 
+    fn on_delete_set(&mut self, cluster: &Cluster, set: &str) {
+        if let Some(keyspace) = &mut self.keyspace {
+            keyspace.delete_set(cluster, set);
+        }
+    }
+
+    fn begin_recovery(&mut self, cluster: &mut Cluster) -> bool {
+        let is_possible =
+            is_released(cluster.kind) && !cluster.user.is_bad() && !cluster.api.is_deleting();
+        if !std::mem::take(&mut self.plans_rebuild) || !is_possible {
+            return false;
+        }
+        self.rebuild = rebuild::begin(self, cluster);
+        if self.rebuild.is_some() {
+            cluster.begin_recovery_faults();
+        }
+        self.rebuild.is_some()
+    }
+
+    fn divergence(&self, cluster: &Cluster) -> Option<String> {
+        if cluster.api.pods.keys().any(|it| is_staging_set(set_of(it))) {
+            return Some("the staging pod is left".into());
+        }
+        if self.rebuild.is_some() && self.members.group.leader.is_none() {
+            return Some("the group has no leader".into());
+        }
+        // A rollback also takes back the settings that were edited with the bad version.
+        if cluster.user.has_client && !cluster.user.is_bad() {
+            if let Err(why) = self.connections.check_settled(cluster) {
+                return Some(why.to_string());
+            }
+            if !self.connections.is_auth_settled() {
+                return Some("the resource has not been Ready with its credentials".into());
+            }
+        }
+        self.rebuild.as_ref()?.divergence(cluster)
+    }
+
     fn describe(&self) -> String {
-        format!("{:x?}", self.members.group)
+        format!("{:x?}\n{:?}", self.members.group, self.keyspace)
     }
 }

@@ -12,6 +12,7 @@ use super::config::SNAPSHOT_INTERVAL;
 use super::restarts::has_problem;
 use super::staging::{self, UploadStatus};
 use crate::common::overrides::MEMBER;
+use crate::planted::planted;
 use crate::pool::repair::restart;
 use crate::pool::{
     IGNORE_BLOCKERS, Member, Pool, Port, ProcessState, RefusalMessage, Step, VOLUME, View,
@@ -67,6 +68,9 @@ impl<'a> KeyState<'a> {
     fn of(member: &Member<'a>, is_persistent: bool, volume: Option<&str>) -> Self {
         let status = match member.process() {
             ProcessState::Responding(status) => status,
+            ProcessState::Silent {
+                is_ready: false, ..
+            } if planted!(ConvertsSilentMember) => return Self::Safe,
             ProcessState::Silent { why, .. } => return Self::Unknown(why),
             ProcessState::NotRunning | ProcessState::Deleted => return Self::Safe,
         };
