@@ -246,6 +246,39 @@ fn only_a_resource_that_was_open_allows_anonymous_clients() {
 }
 
 #[test]
+fn a_staging_pod_does_not_open_a_resource_to_anonymous_clients() {
+    let mut it = Scenario::new();
+    let container =
+        json!({ "name": "member", "ports": [{ "name": "bus", "containerPort": 7074 }] });
+    let spec = json!({ "selector": {}, "template": { "spec": { "containers": [container] } } });
+    let staging = from_value(json!({ "spec": spec })).unwrap();
+    it.observed.stateful_sets = [("s-che-staging".into(), staging)].into();
+    it.observed.pods.clear();
+    it.reconcile();
+    assert!(!it.file().allows_anonymous);
+    it.expect("a", "a", "");
+}
+
+#[test]
+fn bindings_stay_anonymous_while_a_pod_may_return_without_a_password() {
+    let mut it = Scenario::new();
+    let with_auth = std::mem::replace(&mut it.resource["spec"], json!({}));
+    it.start_pods();
+    it.resource["spec"] = with_auth;
+    it.reconcile();
+    it.start_pods();
+    let set = it.observed.stateful_sets.get_mut("s-che").unwrap();
+    let strategy = json!({ "rollingUpdate": { "partition": 1 } });
+    set.spec.as_mut().unwrap().update_strategy = from_value(strategy).unwrap();
+    it.observed.pods.remove(PODS[0]);
+    it.deliver(&PODS[1..]);
+    assert_eq!(it.resource["status"]["overlap"]["anonymousBindings"], true);
+    it.start_pods();
+    it.deliver(&PODS);
+    assert_eq!(it.resource["status"]["overlap"]["anonymousBindings"], false);
+}
+
+#[test]
 fn the_pods_of_an_earlier_operator_get_the_volume_with_their_next_image() {
     let mut it = Scenario::new();
     let is_mounted = |it: &mut Scenario| {
