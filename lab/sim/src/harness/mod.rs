@@ -24,6 +24,7 @@
 //! | bound background and repeated work | [`metered`], [`World::count_copy`] |
 //! | run a Raft group | [`Config::group`], [`World::group_request`], [`Kind::on_group_event`] |
 //! | run data groups beside it | [`GroupConfig::metadata_voters`], [`World::replica_request`] |
+//! | lose a Raft member's volume | [`World::lose_member_volume`] |
 //! | run a controller on that group | [`MetadataKind`] |
 //! | run the chaos lab's plans | [`crate::plan::Target`], [`World::is_scripted`] |
 //!
