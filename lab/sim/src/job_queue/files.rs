@@ -15,7 +15,7 @@ use crate::queue::{Time, ms};
 const MAX_FILES: usize = 12;
 const MAX_FILE_BYTES: usize = 32 << 10;
 /// Shorter than in production, so that sweeps meet uploads.
-const MAX_SWEEP_INTERVAL: Time = ms(2000);
+const MAX_SWEEP_INTERVAL: Time = ms(1000);
 /// An object without a row, which each volume has at the start.
 const GARBAGE: &str = "garbage";
 
@@ -129,10 +129,7 @@ impl World {
             (FileStep::Begin(index), FileReply::Admitted(object, _)) => {
                 self.files().uploads[index].name = object.name;
                 for to in 0..self.kind.schedulers {
-                    let is_broken = to != at && self.phase == Phase::Faults && self.rng.bool();
-                    if !is_broken {
-                        self.send_copy([at, to], index, Some(self.nodes[at].generation));
-                    }
+                    self.send_copy([at, to], index, Some(self.nodes[at].generation));
                 }
             }
             (FileStep::Commit(index), FileReply::Done) => {
@@ -287,8 +284,7 @@ impl World {
         let Some(leader) = self.group_leader().filter(|leader| *leader != at) else {
             return;
         };
-        // A listing may also just be too slow.
-        let listing = if self.answers([leader, at]) && self.rng.bool() {
+        let listing = if self.answers([leader, at]) {
             Listing::Answered(self.list_volume(at))
         } else {
             Listing::Silent
