@@ -32,6 +32,8 @@ const MAX_WATCHED_JOBS: u32 = 1000;
 const STEP_ITEMS: u32 = 1000;
 /// Each item of a backfill's step is a concurrent transaction.
 const BACKFILL_STEP_ITEMS: u32 = 64;
+/// A step is given up after this many rounds in a row in which none of its writes succeeded.
+const MAX_FAILED_ROUNDS: u32 = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Task {
@@ -224,12 +226,21 @@ async fn renew(
 /// Commits independent writes. While some succeed, only the others are sent again: all of them
 /// together might overload the store in the same way.
 async fn execute_all(catalog: &Catalog, mut writes: Vec<Write>) -> Result<()> {
+    let count = writes.len();
+    let mut failed_rounds = 0;
     while !writes.is_empty() {
         let results = join_all(writes.iter().map(|write| write.execute(catalog))).await;
         if let Err(error) = &results[0]
             && results.iter().all(Result::is_err)
         {
-            return Err(error.clone());
+            // A failed step repeats all its writes, so one that is partly done has more attempts.
+            failed_rounds += 1;
+            if writes.len() == count || failed_rounds == MAX_FAILED_ROUNDS {
+                return Err(error.clone());
+            }
+            catalog.runtime.sleep(catalog.timing.lease / 4).await;
+        } else {
+            failed_rounds = 0;
         }
         let mut results = results.into_iter();
         writes.retain(|_| results.next().is_some_and(|result| result.is_err()));
