@@ -20,7 +20,8 @@ impl World {
         if matches!(error, Error::Unavailable(_)) && self.may_be_restoring(open) {
             return true;
         }
-        if matches!(error, Error::Unavailable(_)) && self.has_deadlocked_merges() {
+        let met_deadlock = self.kind.merge_deadlock_at >= Some(open.sent_at);
+        if matches!(error, Error::Unavailable(_)) && met_deadlock {
             return true;
         }
         let has_exited = self.nodes[open.at].process.is_none();
@@ -37,7 +38,7 @@ impl World {
     /// A known fault of KvStore: two neighbouring ranges merge at once. The right one is sealed and
     /// waits for the left one. That one's drain waits for an intent, whose transaction waits for the
     /// right one until its request times out.
-    fn has_deadlocked_merges(&self) -> bool {
+    pub(super) fn has_deadlocked_merges(&self) -> bool {
         let replicas =
             (0..self.nodes.len()).flat_map(|at| self.range_ids(at).map(move |it| (at, it)));
         let states = Vec::from_iter(replicas.filter_map(|(at, group)| self.range_state(at, group)));
