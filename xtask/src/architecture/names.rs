@@ -58,6 +58,10 @@ const KIND_SPECIFIC: &[&str] = &[
     "libs/stream-sql",
     // The Raft simulation runs the key-value store.
     "lab/sim/src/raft",
+    // The simulated user edits each kind's own fields, binds a WebApp, and rebuilds each kind in its way.
+    "lab/sim/src/operator/settings.rs",
+    "lab/sim/src/operator/pool/client.rs",
+    "lab/sim/src/operator/pool/rebuild.rs",
     // Only GeoStore has this workload, whose values its checker decodes.
     "lab/workloads/src/kv/generator/crdt.rs",
     // It lists recorded names that no release served.
