@@ -193,14 +193,22 @@ fn weaker_settings_are_invalid() {
 
 #[test]
 fn a_cache_loses_writes_only_to_a_power_loss_between_two_syncs() {
-    for (fsync, fault, verdict) in [
-        ("Always", "power-loss, nodes: all", Verdict::Valid),
-        ("EverySecond", "kill, nodes: all", Verdict::Valid),
-        ("EverySecond", "power-loss, nodes: all", Verdict::Invalid),
+    for (fsync, fault, may_lose) in [
+        ("Always", "power-loss, nodes: all", false),
+        ("EverySecond", "kill, nodes: all", false),
+        ("EverySecond", "power-loss, nodes: all", true),
     ] {
         let persistence = format!("persistence: {{appendFsync: {fsync}}}, mode");
         let target = CACHE.replace("mode", &persistence);
-        assert_verdict(&plan(&target, "set", &[fault; 2]), &Checker::Set, verdict);
+        let plan = plan(&target, "set", &[fault; 2]);
+        // A power loss keeps a random part of the unsynced writes, so not every seed loses one.
+        let loses_writes = (1..=4).any(|seed| {
+            let run = simulate(&plan, seed).unwrap();
+            assert_eq!(run.invariants.verdict, Verdict::Valid, "{}", run.invariants);
+            let result = quorate_check::run(&Checker::Set, &run.history, &Budget::default());
+            result.unwrap().verdict != Verdict::Valid
+        });
+        assert_eq!(loses_writes, may_lose, "{fsync}, {fault}");
     }
 }
 
