@@ -21,7 +21,7 @@
 //! | `invariants`, `proposals` | check replies and map changes; messages and proposals |
 //! | `leases`, `replication`, `migration`, `recovery` | check each step of these protocols |
 //! | `transfers` | checks that a copy survives silence, and bounds its cost |
-//! | `promises`, `replays` | check that what a node has told others stays true; that old replies change nothing |
+//! | `promises`, `replays` | check that what a node has sent to others stays true; that old replies change nothing |
 //! | `liveness` | recovery checks after the faults end |
 
 mod client;

@@ -44,7 +44,7 @@ pub struct Process {
     pub stalled: Option<Vec<Event>>,
     /// The inputs that waited for a long command, and that it has not read yet.
     pub unread_inputs: usize,
-    /// The highest feature level that a controller has told it.
+    /// The highest feature level that it has received from a controller.
     pub feature_level: u32,
     /// The replication or import stream that it has requested last.
     pub stream: Option<Stream>,

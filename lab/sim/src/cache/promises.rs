@@ -1,4 +1,4 @@
-//! Checks that what clients and the controller were told stays true. It runs after every event,
+//! Checks that replies to clients and reports to the controller stay true. It runs after every event,
 //! for the nodes that the event has changed, and compares offsets. `replication` checks that an
 //! offset stands for the right keys.
 

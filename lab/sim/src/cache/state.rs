@@ -90,7 +90,7 @@ pub enum Event {
     Load { at: usize },
     /// A node with a damaged log looks at its state again.
     PollRepair { at: usize },
-    /// A node is told to shut down.
+    /// A node begins a graceful shutdown.
     Restart { at: usize },
     /// A write of a node's log ends.
     LogWritten { at: usize },

@@ -264,7 +264,7 @@ impl World {
         };
         assert!(
             !was_needed || revision > min_revision,
-            "rebuild: the state machine was not told, and is at revision {revision}"
+            "rebuild: the state machine has no notice, and is at revision {revision}"
         );
         if has_gap {
             self.counters.hit(Reached::RebuildLostWrites);

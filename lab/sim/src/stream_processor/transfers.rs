@@ -28,7 +28,7 @@ impl World {
         time
     }
 
-    /// Counts a task's reads, and the key groups that it has copied anew. `before` are the markers
+    /// Counts a task's reads, and the key groups that it has copied again. `before` are the markers
     /// at its start.
     pub(super) fn count_load(&mut self, at: usize, traffic: Traffic, before: &Markers) {
         if !traffic.is_load() {

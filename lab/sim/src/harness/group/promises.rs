@@ -1,4 +1,4 @@
-//! Checks that an applied entry, which a client may have been told of, can no longer be lost.
+//! Checks that an applied entry, which may have been acknowledged to a client, can no longer be lost.
 
 use quorate_raft::Raft;
 
