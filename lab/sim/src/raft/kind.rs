@@ -178,7 +178,9 @@ impl Kind for Raft {
     }
 
     fn lagging(world: &World) -> Option<String> {
-        world.membership_problem()
+        world
+            .membership_problem()
+            .or_else(|| world.follower_behind_log())
     }
 
     fn audit(world: &mut World, at: usize) {

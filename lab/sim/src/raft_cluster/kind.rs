@@ -202,8 +202,8 @@ impl Kind for Mvcc {
         Some(format!("a watcher remains at revision {}", behind.after))
     }
 
-    fn lagging(_: &World) -> Option<String> {
-        None
+    fn lagging(world: &World) -> Option<String> {
+        world.follower_behind_log()
     }
 
     fn max_recovery_bytes(world: &World, _: usize) -> u64 {
@@ -238,12 +238,13 @@ impl Kind for Mvcc {
         world.observe(at, event);
     }
 
-    /// The `raft` simulation finds the bugs of Raft by rules that this one lacks. One of them shows
-    /// that the check of applied entries can fail too.
+    /// The `raft` simulation finds the bugs of Raft by rules that this one lacks. Two of them show
+    /// that the checks here can fail too.
     fn bugs() -> Vec<Bug> {
-        let shared: Vec<Bug> = bugs_of!(quorate_raft);
+        let shared: Vec<Bug> = bugs_of!(quorate_raft, quorate_multi_raft_core);
+        let names = ["AckBeforeSync", "LogNotHeldWhileSnapshotIsWritten"];
         let mut bugs: Vec<Bug> = bugs_of!(quorate_raft_cluster_core);
-        bugs.extend(shared.into_iter().filter(|bug| bug.name == "AckBeforeSync"));
+        bugs.extend(shared.into_iter().filter(|bug| names.contains(&&*bug.name)));
         bugs
     }
 }

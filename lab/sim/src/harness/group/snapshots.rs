@@ -24,6 +24,19 @@ impl<K: Kind> World<K> {
         MAX_SNAPSHOT_COPIES * files.sum::<u64>()
     }
 
+    /// Describes a follower that the leader's log does not reach. A member that receives snapshots for
+    /// ever does apply new entries, so [`Kind::lagging`] should ask for this too.
+    pub fn follower_behind_log(&self) -> Option<String> {
+        let leader = self.raft(self.group_leader()?)?;
+        let start = leader.offloaded_start();
+        let mut followers = leader
+            .progress()
+            .into_iter()
+            .filter(|it| it.id != leader.id());
+        let follower = followers.find(|it| it.needs_snapshot || it.matched < start)?;
+        Some(format!("{} needs a snapshot", follower.id))
+    }
+
     /// Heartbeats wait behind the chunks in flight, because all messages to a peer share a connection.
     /// Production's window of 1 MiB needs a link that carries it well within an election timeout.
     /// This gives a simulated link the same property.
