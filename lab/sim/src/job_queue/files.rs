@@ -15,7 +15,7 @@ use crate::queue::{Time, ms};
 const MAX_FILES: usize = 12;
 const MAX_FILE_BYTES: usize = 32 << 10;
 /// Shorter than in production, so that sweeps meet uploads.
-const MAX_SWEEP_INTERVAL: Time = ms(1000);
+const MAX_SWEEP_INTERVAL: Time = ms(2000);
 /// An object without a row, which each volume has at the start.
 const GARBAGE: &str = "garbage";
 
@@ -129,7 +129,10 @@ impl World {
             (FileStep::Begin(index), FileReply::Admitted(object, _)) => {
                 self.files().uploads[index].name = object.name;
                 for to in 0..self.kind.schedulers {
-                    self.send_copy([at, to], index, Some(self.nodes[at].generation));
+                    let is_broken = to != at && self.phase == Phase::Faults && self.rng.bool();
+                    if !is_broken {
+                        self.send_copy([at, to], index, Some(self.nodes[at].generation));
+                    }
                 }
             }
             (FileStep::Commit(index), FileReply::Done) => {
@@ -284,7 +287,8 @@ impl World {
         let Some(leader) = self.group_leader().filter(|leader| *leader != at) else {
             return;
         };
-        let listing = if self.answers([leader, at]) {
+        // A listing may also just be too slow.
+        let listing = if self.answers([leader, at]) && self.rng.bool() {
             Listing::Answered(self.list_volume(at))
         } else {
             Listing::Silent

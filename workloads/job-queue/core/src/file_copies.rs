@@ -76,6 +76,7 @@ impl Listing {
     pub fn at_risk(&self, missing: &BTreeSet<String>) -> usize {
         match self {
             Self::Answered(names) => names.iter().filter(|it| missing.contains(*it)).count(),
+            Self::Silent if planted!(SilentSchedulerHasNoFiles) => 0,
             Self::Silent => missing.len(),
         }
     }

@@ -37,4 +37,6 @@ quorate_planted::bugs! {
     CancelLeavesWaitingRuns,
     /// A sweep deletes the object of an upload that is not committed yet.
     SweepsUnfinishedUpload,
+    /// A scheduler that does not answer is removed as if it had no files.
+    SilentSchedulerHasNoFiles,
 }

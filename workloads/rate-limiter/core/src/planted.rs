@@ -63,6 +63,8 @@ quorate_planted::bugs! {
     CompletesAfterLostChunk,
     /// A long-window counter is dropped although its new owner has not confirmed it.
     DropsUnconfirmedCopy,
+    /// A long-window counter that arrived after the handover's scan is dropped with the others.
+    DropsUnsentCopy,
     /// A backup member does not send its copy to an owner that has restarted.
     BackupNotReturned,
     /// Every replication pass sends all counters.

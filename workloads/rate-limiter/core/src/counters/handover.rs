@@ -134,7 +134,10 @@ impl Counters {
                 continue;
             }
             let recipients = change.recipients(entry.key, entry.shard_key);
-            let was_sent = self.handed_over.remove(at) && self.leases.leased(entry.key) == 0;
+            let mut was_sent = self.handed_over.remove(at) && self.leases.leased(entry.key) == 0;
+            if planted!(DropsUnsentCopy) {
+                was_sent = true;
+            }
             let mut is_confirmed = recipients
                 .iter()
                 .any(|recipient| confirmed.contains(*recipient));
