@@ -17,12 +17,17 @@ pub fn exit_on_panic(program: &'static str) {
         let cause = panic.to_string().replace('\n', " ");
         // A closed or full log must not prevent the exit.
         let _ = writeln!(std::io::stderr(), "{program}: {cause}");
-        // `process::exit` would wait for RocksDB's compactions while other threads still serve,
-        // and `abort` would dump the stored data and the keys into a core file.
-        #[expect(unsafe_code, reason = "std has no exit without handlers")]
-        // SAFETY: `_exit` has no preconditions.
-        unsafe {
-            libc::_exit(EXIT_INTERNAL_ERROR.into())
-        }
+        // `abort` would dump the stored data and the keys into a core file.
+        exit_without_handlers(EXIT_INTERNAL_ERROR)
     }));
+}
+
+/// Ends the process without running exit handlers or C++ destructors. RocksDB's destructors wait
+/// for its compactions, and then destroy locks that a running thread may use, which aborts.
+pub fn exit_without_handlers(code: u8) -> ! {
+    #[expect(unsafe_code, reason = "std has no exit without handlers")]
+    // SAFETY: `_exit` has no preconditions.
+    unsafe {
+        libc::_exit(code.into())
+    }
 }

@@ -4,7 +4,7 @@ use std::io::{Write, stderr};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use quorate_telemetry::{EXIT_INTERNAL_ERROR, exit_on_panic};
+use quorate_telemetry::{EXIT_INTERNAL_ERROR, exit_on_panic, exit_without_handlers};
 
 use crate::config::{Loaded, Program, Settings, load};
 use crate::fault_hooks;
@@ -21,6 +21,7 @@ const MIN_THREADS: usize = 4;
 const FAILURE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Loads the settings and calls `run`. `exit_code` maps run-time errors; any other error counts as a startup failure.
+/// It returns only if `run` was not called.
 pub fn main<S: Settings, F: Future<Output = anyhow::Result<()>>>(
     program: Program,
     run: impl FnOnce(S) -> F,
@@ -47,20 +48,23 @@ pub fn main<S: Settings, F: Future<Output = anyhow::Result<()>>>(
         .map_or(min_threads, |cores| cores.get().max(min_threads));
     let ended = fault_hooks::start().and_then(|()| block_on(threads, || run(settings)));
     quorate_telemetry::shutdown();
-    match ended {
+    let code = match ended {
         Ok(()) => {
             tracing::info!("stopped");
-            ExitCode::SUCCESS
+            0
         }
         Err(error) => {
             // `eprintln!` would panic if the log is on the disk that has just failed.
             let _ = writeln!(stderr(), "{}: {}", program.name, format_error(&error));
             if error.is::<TaskEnded>() {
-                return ExitCode::from(EXIT_INTERNAL_ERROR);
+                EXIT_INTERNAL_ERROR
+            } else {
+                exit_code(&error).unwrap_or(CONFIG)
             }
-            ExitCode::from(exit_code(&error).unwrap_or(CONFIG))
         }
-    }
+    };
+    // Threads that nothing waits for, such as the one that measures the volume, may still use a store.
+    exit_without_handlers(code)
 }
 
 fn block_on<F: Future<Output = anyhow::Result<()>>>(

@@ -3,11 +3,12 @@
 use std::io;
 use std::time::Duration;
 
+use quorate_telemetry::exit_without_handlers;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 /// The exit code after a second signal.
-const EXIT_AT_ONCE: i32 = 1;
+const EXIT_AT_ONCE: u8 = 1;
 
 /// Installs the signal handlers. The first signal cancels the returned token. Requires a tokio runtime.
 pub fn on_signal() -> io::Result<CancellationToken> {
@@ -32,7 +33,7 @@ pub fn on_signal() -> io::Result<CancellationToken> {
                     signal = name,
                     "second stop signal: exiting at once, without draining"
                 );
-                std::process::exit(EXIT_AT_ONCE);
+                exit_without_handlers(EXIT_AT_ONCE);
             }
             tracing::info!(
                 signal = name,
