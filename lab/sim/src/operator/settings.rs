@@ -199,8 +199,8 @@ pub(super) fn password_secret(cluster: &Cluster) -> Option<&str> {
 /// Edits one of the seed's settings. Returns the edit's counter if the spec has changed.
 pub(super) fn edit(cluster: &mut Cluster) -> Option<&'static str> {
     let (user, rng) = (&mut cluster.user, &mut cluster.rng);
-    // Until then a change of TLS takes effect at once. That leaves cert-manager's objects behind,
-    // and stalls the replacement of a Cache's StatefulSet.
+    // Until then a change of TLS takes effect at once, and a Cache's old member could not
+    // reach the staging pod.
     let has_served = !cluster.api.resource["status"]["stable"].is_null();
     match *rng.choice(&user.settings)? {
         Setting::Tls if !has_served && user.settings.contains(&Setting::Persistence) => None,
@@ -209,9 +209,7 @@ pub(super) fn edit(cluster: &mut Cluster) -> Option<&'static str> {
             let previous = user.previous_tls.take().filter(|_| rng.bool());
             let old = user.get("tls").cloned().unwrap_or_default();
             let others = std::iter::repeat_with(|| any_tls(rng));
-            let is_allowed =
-                |new: &Value| *new != old && (has_served || new["certManager"].is_null());
-            let new = previous.into_iter().chain(others).find(is_allowed)?;
+            let new = previous.into_iter().chain(others).find(|new| *new != old)?;
             let what = match (old.is_null(), new.is_null()) {
                 (true, _) => "edit: TLS on",
                 (_, true) => "edit: TLS off",

@@ -81,7 +81,7 @@ impl TlsState {
         }
         // Members that never started have nothing to protect, and would never finish a phase.
         if status.stable.is_none() && status.ready_replicas == 0 && state.is_implied() {
-            return specified;
+            return state.without_cert_manager().unwrap_or(specified);
         }
         // Names and lifetimes change in place.
         for source in state.active.iter_mut().chain(&mut state.standby) {
@@ -90,6 +90,20 @@ impl TlsState {
             }
         }
         state
+    }
+
+    /// The state that uses the target at once, and only deletes cert-manager's objects. `None` if
+    /// the spec does not replace cert-manager.
+    fn without_cert_manager(&self) -> Option<Self> {
+        let old = self.active.as_ref()?;
+        let stays = (self.target.as_ref()).is_some_and(|it| it.cert_manager.is_some());
+        let is_replaced = old.spec.cert_manager.is_some() && !stays && !self.is_target(Some(old));
+        is_replaced.then(|| Self {
+            active: self.target_source(),
+            standby: Some(old.clone()),
+            phase: Some(TlsPhase::Preparing),
+            ..self.clone()
+        })
     }
 
     pub(super) fn record(&self) -> TlsStatus {
@@ -184,7 +198,7 @@ impl TlsState {
         let next = self
             .standby
             .as_ref()
-            .filter(|_| self.phase == Some(TlsPhase::Preparing));
+            .filter(|_| self.phase == Some(TlsPhase::Preparing) && !self.is_last_phase());
         Some(&next.or(self.mounted(false))?.secret)
     }
 

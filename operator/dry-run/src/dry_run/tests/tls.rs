@@ -74,6 +74,38 @@ fn a_missing_record_restarts_nothing() {
 }
 
 #[test]
+fn cert_managers_objects_are_deleted_if_it_is_replaced_before_any_member_was_ready() {
+    let first = json!({ "tls": { "certManager": { "issuerRef": { "name": "a" } } } });
+    let (mut status, state) = create(&first);
+    status["stable"] = Value::Null;
+    status["readyReplicas"] = json!(0);
+    let mut observed = state.observed;
+    let now = observed.members.values().next().unwrap().at;
+    let annotations = json!({ "cert-manager.io/certificate-name": "a-rcl-tls" });
+    let metadata = json!({ "name": "a-rcl-tls", "uid": "1", "annotations": annotations });
+    let key = quorate_plan::DependencyKey::secret("a-rcl-tls");
+    (observed.dependencies.0).insert(key, Some(json!({ "metadata": metadata })));
+    let deletes_secret = |tls: Value| {
+        let next = edited(&status, &json!({ "tls": tls }));
+        let desired = kind().validate(&next, &env()).unwrap();
+        let actions = desired.decide(&observed, now).actions;
+        (actions.iter()).any(|it| {
+            matches!(
+                it,
+                quorate_plan::Action::DeleteObject { kind: "Secret", .. }
+            )
+        })
+    };
+    assert!(deletes_secret(json!({ "issuer": "Operator" })));
+    assert!(deletes_secret(Value::Null));
+    // These go on using it.
+    assert!(!deletes_secret(json!({ "secretName": "a-rcl-tls" })));
+    assert!(!deletes_secret(
+        json!({ "certManager": { "issuerRef": { "name": "b" } } })
+    ));
+}
+
+#[test]
 fn a_setting_that_needs_tls_is_refused_until_plaintext_has_ended() {
     let tls = json!({ "issuer": "Operator" });
     let spec =
