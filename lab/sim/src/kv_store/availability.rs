@@ -20,10 +20,6 @@ impl World {
         if matches!(error, Error::Unavailable(_)) && self.may_be_restoring(open) {
             return true;
         }
-        let met_deadlock = self.kind.merge_deadlock_at >= Some(open.sent_at);
-        if matches!(error, Error::Unavailable(_)) && met_deadlock {
-            return true;
-        }
         let has_exited = self.nodes[open.at].process.is_none();
         parameters.has_failures
             && match error {
@@ -33,26 +29,6 @@ impl World {
                 Error::Unknown(_) | Error::Unavailable(_) => self.may_time_out(open),
                 _ => false,
             }
-    }
-
-    /// A known fault of KvStore: two neighbouring ranges merge at once. The right one is sealed and
-    /// waits for the left one. That one's drain waits for an intent, whose transaction waits for the
-    /// right one until its request times out.
-    pub(super) fn has_deadlocked_merges(&self) -> bool {
-        let replicas =
-            (0..self.nodes.len()).flat_map(|at| self.range_ids(at).map(move |it| (at, it)));
-        let states = Vec::from_iter(replicas.filter_map(|(at, group)| self.range_state(at, group)));
-        let is_sealed = |id| {
-            states
-                .iter()
-                .any(|it| it.descriptor.id == id && it.is_sealed)
-        };
-        states.iter().any(|left| {
-            left.is_frozen
-                && !left.is_sealed
-                && left.intents > 0
-                && left.next.is_some_and(is_sealed)
-        })
     }
 
     /// A member refuses clients until it has heard of the end of a restore.

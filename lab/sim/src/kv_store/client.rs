@@ -162,10 +162,6 @@ impl World {
                 format!("n-{at} -> client {token}: {result:?}")
             });
         self.check_result(&open, &result);
-        if matches!(result, Err(Error::Unavailable(_))) && self.has_deadlocked_merges() {
-            self.counters.add("timeouts in a deadlock of merges");
-            self.kind.merge_deadlock_at = Some(now);
-        }
         if let Err(error) = &result {
             assert!(
                 matches!(error, Error::ConditionFailed { .. }) || self.may_fail(&open, error),

@@ -62,8 +62,6 @@ pub struct KvStore {
     /// The member whose disk was lost.
     pub(super) lost_member: Option<MemberId>,
     pub(super) has_had_full_disk: bool,
-    /// When a request last timed out during a deadlock of merges.
-    pub(super) merge_deadlock_at: Option<Time>,
     /// The member whose planned restart began while a range lacked a voter, and when its process ends at the latest.
     pub(super) early_restart: Option<(usize, Time)>,
     /// Whether a request of a backup was given up. It may still arrive and start a newer backup.
@@ -97,7 +95,6 @@ impl KvStore {
             timeline: Timeline::default(),
             lost_member: None,
             has_had_full_disk: false,
-            merge_deadlock_at: None,
             early_restart: None,
             has_stray_backup_request: false,
             last_token: 0,

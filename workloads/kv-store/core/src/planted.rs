@@ -7,6 +7,8 @@ quorate_planted::bugs! {
     BoundsNotChecked,
     /// A range that is frozen for a merge still accepts requests.
     FrozenRangeServes,
+    /// A transaction keeps its intents while it waits for a merge, which may wait for them.
+    IntentsWaitForMerge,
     /// A strong read returns the value under a transaction's intent.
     ReadIgnoresIntent,
     /// An atomic read across ranges returns its first round without locks.

@@ -13,16 +13,19 @@ use crate::api::Error;
 use crate::context::message::{Failure, Message, RangeRequest, RangeResponse};
 use crate::context::{Action, Caller, Context};
 use crate::planted::planted;
-use crate::range::{Request, RequestIds, Response};
+use crate::range::{Outcome, Request, RequestIds, Response};
 
 /// The delay before the second retry. It doubles up to the tick interval.
 const MIN_BACKOFF: Duration = Duration::from_millis(1);
+/// For how many ticks a transaction that has intents waits for a frozen range.
+const MAX_FROZEN_TICKS: u32 = 4;
 
 pub(super) struct Router {
     request_timeout: Duration,
     attempt_timeout: Duration,
     follower_read_delay: Duration,
     max_backoff: Duration,
+    max_frozen_wait: Duration,
     ids: RequestIds,
     last_call: u64,
     calls: BTreeMap<u64, Call>,
@@ -51,6 +54,8 @@ impl Router {
             attempt_timeout: config.attempt_timeout,
             follower_read_delay: config.follower_read_delay,
             max_backoff: config.tick_interval,
+            max_frozen_wait: (config.tick_interval * MAX_FROZEN_TICKS)
+                .min(config.request_timeout / 4),
             ids: RequestIds::new(rng.u64(..)),
             // A response from before a restart must not match a new call.
             last_call: rng.u64(..1 << 63),
@@ -96,6 +101,14 @@ impl Router {
             matches!(failure, Failure::Busy | Failure::ReadOnly) && !call.may_have_effect();
         if is_overloaded || failure == Failure::Contended {
             self.finish(id, None, ctx);
+        } else if failure == Failure::Frozen
+            && call.request.holds_intents()
+            && ctx.now - call.started >= self.max_frozen_wait
+            && !planted!(IntentsWaitForMerge)
+        {
+            // The merge may be waiting for one of those intents, so the transaction must give them
+            // up and start again.
+            self.finish(id, Some(Outcome::Frozen(()).into()), ctx);
         } else if call.attempts == 1 {
             self.attempt(id, ctx);
         } else {

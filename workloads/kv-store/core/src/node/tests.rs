@@ -7,7 +7,7 @@ use quorate_store::MapStore;
 
 use super::*;
 use crate::api::Batch;
-use crate::range::testing::{FIRST, TestRanges, batch, key, put};
+use crate::range::testing::{TestRanges, batch, key, put};
 use crate::range::{
     Decide, Descriptor, Get, Latch, LatchMode, Op, Outcome, Prepare, RangeMachine, TransactionId,
 };
@@ -31,14 +31,20 @@ struct Leader {
 
 impl Leader {
     fn new(config: Config) -> Self {
-        let ranges = TestRanges::split_at(&[]);
+        Self::with_ranges(config, TestRanges::split_at(&[]))
+    }
+
+    /// Leads only the range of the key `a`.
+    fn with_ranges(config: Config, ranges: TestRanges) -> Self {
+        let descriptor = ranges.view("a").state.descriptor;
+        let group = descriptor.id;
         let status = ReplicaStatus {
             leader: Some(ME),
             ..ReplicaStatus::default()
         };
         let mut replica = LocalReplica {
             status,
-            descriptor: Some(ranges.view("").state.descriptor),
+            descriptor: Some(descriptor),
         };
         replica.status.configuration.voters.insert(ME);
         let mut ctx = Context::new(
@@ -48,7 +54,7 @@ impl Leader {
             Time::default(),
         );
         ctx.routes.insert(replica.route().unwrap());
-        ctx.replicas.insert(FIRST, replica);
+        ctx.replicas.insert(group, replica);
         Self {
             router: Router::new(&config, &mut ctx.rng),
             executor: Executor::new(&config),
@@ -177,6 +183,28 @@ fn a_write_with_a_lost_result_is_retried_and_applies_once() {
     leader.fault = None;
     leader.wait(50);
     assert!(matches!(leader.results[&1], Ok(Outcome::Committed(_))));
+}
+
+#[test]
+fn only_a_request_that_holds_intents_stops_waiting_for_a_frozen_range() {
+    let ranges = TestRanges::split_at(&["a"]);
+    let freeze = Op::Freeze(ranges.view("a").state.descriptor);
+    assert_eq!(ranges.call(freeze), Outcome::Done(()));
+    let mut leader = Leader::with_ranges(config(), ranges);
+    let later_prepare = Op::Prepare(Prepare {
+        batch: batch([put("a", 1)]),
+        ..Prepare::default()
+    });
+    let read_with_locks = Op::Get(Get {
+        keys: vec![key("a")],
+        holds_locks: true,
+        ..Get::default()
+    });
+    leader.call([(1, prepare(1)), (2, get(None)), (3, create("a"))]);
+    leader.call([(4, later_prepare), (5, read_with_locks)]);
+    assert!(leader.wait(150).is_empty());
+    assert_eq!(leader.wait(1_000), [4, 5]);
+    assert!((leader.results.values()).all(|it| *it == Ok(Outcome::Frozen(()))));
 }
 
 #[test]

@@ -393,6 +393,15 @@ impl Request {
         matches!(self.op, Some(Op::Decide(_) | Op::Resolve(_)))
     }
 
+    /// Whether the sender's transaction has intents, and cannot be decided without this request.
+    pub fn holds_intents(&self) -> bool {
+        match &self.op {
+            Some(Op::Prepare(prepare)) => prepare.all_keys.is_empty(),
+            Some(Op::Get(read)) => read.holds_locks,
+            _ => false,
+        }
+    }
+
     /// The spans of Mixed keys in `range` whose pending writes must be folded before the request.
     pub fn mixed_spans(&self, range: &Descriptor) -> Vec<(Bytes, Bytes)> {
         let point = |key: &Bytes| {

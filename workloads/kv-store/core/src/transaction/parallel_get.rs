@@ -26,6 +26,8 @@ pub(super) struct ParallelGet {
     entries: Vec<Entry>,
     /// The size of `entries`.
     bytes: usize,
+    /// Whether a range has refused a read with locks, because it is frozen.
+    met_frozen_range: bool,
 }
 
 impl ParallelGet {
@@ -37,12 +39,20 @@ impl ParallelGet {
             oversized: BTreeMap::new(),
             entries: Vec::new(),
             bytes: 0,
+            met_frozen_range: false,
         }
     }
 
+    /// Whether the transaction must give up its locks. This waits for the last request in flight,
+    /// whose result would otherwise reach the next attempt.
+    pub fn must_restart(&self) -> bool {
+        self.met_frozen_range && self.fan_out.in_flight() == 0
+    }
+
     pub fn next_request(&mut self, keys: &[Bytes], ctx: &Context) -> Option<(Span, Op)> {
-        if ctx.level < level::PARALLEL_COMMIT && self.fan_out.in_flight() >= MAX_UNBOUNDED_IN_FLIGHT
-        {
+        let is_at_limit = ctx.level < level::PARALLEL_COMMIT
+            && self.fan_out.in_flight() >= MAX_UNBOUNDED_IN_FLIGHT;
+        if is_at_limit || self.met_frozen_range {
             return None;
         }
         let span = self.fan_out.next(keys, ctx)?;
@@ -75,6 +85,10 @@ impl ParallelGet {
             }
             Outcome::TooLarge(bytes) => {
                 self.oversized.insert(span.start, bytes as usize);
+                self.fan_out.requeue(span);
+            }
+            Outcome::Frozen(()) if self.holds_locks => {
+                self.met_frozen_range = true;
                 self.fan_out.requeue(span);
             }
             outcome => return Err(outcome.into_error()),

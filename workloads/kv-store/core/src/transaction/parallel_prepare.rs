@@ -29,7 +29,7 @@ pub(super) struct ParallelPrepare {
 #[derive(Debug)]
 pub(super) enum Vote {
     Commit(Commit),
-    /// A latch was lost, so waiting for its key could deadlock.
+    /// A latch was lost or a range is frozen, so waiting could deadlock.
     Restart,
     /// The index of a failed condition is a position in the sorted keys.
     Abort(Error),
@@ -118,7 +118,7 @@ impl ParallelPrepare {
                 };
                 self.fail(span, Vote::Abort(error));
             }
-            Ok(Outcome::Locked(_)) => self.fail(span, Vote::Restart),
+            Ok(Outcome::Locked(_) | Outcome::Frozen(())) => self.fail(span, Vote::Restart),
             Ok(outcome) => self.fail(span, Vote::Abort(outcome.into_error())),
             Err(error) => self.fail(span, Vote::Abort(error)),
         }

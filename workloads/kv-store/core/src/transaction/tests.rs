@@ -397,6 +397,39 @@ fn a_transaction_that_has_lost_a_latch_starts_again() {
 }
 
 #[test]
+fn a_write_that_meets_a_frozen_range_starts_again() {
+    for (steps, mut fixture) in at_both_levels(2) {
+        fixture.request(1, set_all(1));
+        fixture.deliver_many(steps);
+        fixture.complete(0, Ok(Outcome::Frozen(()).into()));
+        fixture.deliver_many(100);
+        fixture.assert_finished();
+        assert_eq!(fixture.values(), [1; 5]);
+        assert_eq!(fixture.ctx.stats.transaction_restarts, 1);
+    }
+}
+
+#[test]
+fn a_read_with_locks_that_meets_a_frozen_range_starts_again_after_its_last_result() {
+    let mut fixture = Fixture::parallel();
+    fixture.request(1, Request::GetMany(NAMES.map(key).to_vec()));
+    // Each round of three requests sees another value, so the read takes locks.
+    for value in 1..=3 {
+        fixture.ranges.write(put("a", value));
+        fixture.deliver_many(3);
+    }
+    fixture.deliver_many(3);
+    assert_eq!(fixture.ranges.count(Space::Intent), 5);
+    fixture.complete(0, Ok(Outcome::Frozen(()).into()));
+    fixture.deliver_many(1);
+    assert_eq!(fixture.ctx.stats.transaction_restarts, 0);
+    fixture.deliver_many(100);
+    fixture.assert_finished();
+    assert_eq!(fixture.ctx.stats.transaction_restarts, 1);
+    assert!(matches!(&fixture.replies[&1], Ok(Response::Items(items)) if items.len() == 5));
+}
+
+#[test]
 fn a_bounded_read_fails_or_has_its_whole_result() {
     let mut fixture = Fixture::parallel();
     fixture.ranges.write(put("e", "0".repeat(1_000)));

@@ -277,6 +277,8 @@ impl Transaction {
                 if let Some(entries) = get.on_result(span, result)? {
                     self.entries = entries;
                     self.begin_commit(commit);
+                } else if get.must_restart() {
+                    return Ok(self.restart(self.abort(), ctx));
                 }
             }
             Phase::Committing { .. } => return self.on_decided(result?, ctx),
