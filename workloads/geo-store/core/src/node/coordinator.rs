@@ -145,12 +145,16 @@ impl<S: Read> Node<S> {
     }
 
     pub(super) fn execute(&mut self, accepted: Accepted) -> Result<(), StateError> {
+        let Some(accepted) = self.fail_if_late(accepted) else {
+            return Ok(());
+        };
         let Accepted {
             origin,
             mut request,
             partition,
             leaf,
             at,
+            deadline,
             last_id,
             ..
         } = accepted;
@@ -206,6 +210,7 @@ impl<S: Read> Node<S> {
                 partition,
                 leaf,
                 at,
+                deadline,
                 // Only later reports can show that the new dependencies were lost.
                 round: self.round,
                 last_id,

@@ -177,6 +177,9 @@ pub(super) struct Report {
     /// Absent from releases up to 4.
     #[prost(message, optional, tag = "17")]
     pub migration: Option<MigrationReport>,
+    /// The sender's monotonic clock when it sent the report. Absent from releases up to 5.
+    #[prost(uint64, optional, tag = "18")]
+    pub monotonic_ms: Option<u64>,
 }
 
 /// A member's progress in [`super::migration`]. The masks have one bit per source.
@@ -219,6 +222,10 @@ pub(super) struct Forward {
     pub to_actor: Actor,
     #[prost(bytes = "bytes", tag = "3")]
     pub request: Bytes,
+    /// When the sender stops waiting, on the recipient's monotonic clock. Absent if either member
+    /// is of a release up to 5.
+    #[prost(uint64, optional, tag = "4")]
+    pub deadline_ms: Option<u64>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

@@ -144,7 +144,7 @@ impl<S: Read> Node<S> {
     pub fn step(&mut self, input: Input, now: Now) -> Result<(), StateError> {
         self.now = now;
         match input {
-            Input::Request(id, request) => return self.accept(Origin::Client(id), request),
+            Input::Request(id, request) => return self.accept(Origin::Client(id), request, None),
             Input::Message(bytes) => {
                 let result = self.receive(bytes);
                 self.ignore_malformed(result)?;

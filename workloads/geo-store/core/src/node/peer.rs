@@ -12,6 +12,8 @@ use crate::partition_set::PartitionSet;
 
 /// A peer whose last report is older is unreachable.
 pub(super) const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
+/// The monotonic clocks of two members differ in speed by at most one part in this many.
+const MAX_DRIFT: u32 = 1000;
 
 pub(super) struct Peer {
     pub id: MemberId,
@@ -36,6 +38,8 @@ pub(super) struct Peer {
     pub moved: Option<PartitionSet>,
     pub import: Import,
     versions: Vec<VersionVector>,
+    /// A time that its monotonic clock had reached when the last report arrived.
+    clock: Option<Duration>,
 }
 
 impl Peer {
@@ -54,6 +58,7 @@ impl Peer {
             moved: None,
             import: Import::default(),
             versions: vec![VersionVector::default(); partitions.into()],
+            clock: None,
         }
     }
 
@@ -64,6 +69,12 @@ impl Peer {
     pub fn is_reachable(&self, now: Duration) -> bool {
         self.reporter
             .is_some_and(|(_, at)| now < at + REPORT_TIMEOUT)
+    }
+
+    /// A time that its monotonic clock has reached by `own_time`, if it reports that clock.
+    pub fn clock_at(&self, own_time: Duration) -> Option<Duration> {
+        let elapsed = own_time.saturating_sub(self.reporter?.1);
+        Some(self.clock? + elapsed - elapsed / MAX_DRIFT)
     }
 
     /// Whether the partition's updates must reach it. While topologies differ, either side's view counts.
@@ -130,7 +141,11 @@ impl Peer {
             self.hints.rewind();
             self.barriers = Default::default();
             self.import = Import::default();
+            self.clock = None;
         }
+        // A report that was delayed, as by a pause of this member, must not set the estimate back.
+        let reported = report.monotonic_ms.map(Duration::from_millis);
+        self.clock = reported.max(self.clock_at(now));
         for changed in std::mem::take(&mut report.versions) {
             match self.versions.get_mut(changed.partition as usize) {
                 Some(version) if changed.is_complete => *version = changed.dots.version(),

@@ -44,6 +44,8 @@ pub(super) struct Accepted {
     pub partition: Partition,
     pub leaf: u16,
     pub at: Duration,
+    /// When the member that forwarded it stops waiting, if that is known.
+    pub deadline: Option<Duration>,
     /// The report round in which it arrived.
     pub round: u64,
     /// The last message ID at that time. A barrier with a higher one follows the request.

@@ -106,6 +106,7 @@ impl<S: Read> Node<S> {
             allows_redis_types: Some(self.allows_redis_types),
             is_yielding: self.is_yielding(),
             migration: Some(self.migration_report(peer)),
+            monotonic_ms: Some(self.now.monotonic.as_millis() as u64),
         };
         self.send(peer.id.clone(), Message::Report(report));
     }

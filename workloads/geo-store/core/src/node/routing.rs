@@ -18,7 +18,12 @@ use crate::proto;
 const FORWARD_MARGIN: Duration = Duration::from_millis(500);
 
 impl<S: Read> Node<S> {
-    pub(super) fn accept(&mut self, origin: Origin, request: Request) -> Result<(), StateError> {
+    pub(super) fn accept(
+        &mut self,
+        origin: Origin,
+        request: Request,
+        deadline: Option<Duration>,
+    ) -> Result<(), StateError> {
         if self.pending.is_full() {
             self.respond(
                 origin,
@@ -36,13 +41,33 @@ impl<S: Read> Node<S> {
             partition,
             leaf,
             at,
+            deadline,
             round,
             ticket: None,
             last_id: self.last_id,
         })
     }
 
+    /// Fails a forwarded request whose sender has stopped waiting, or else returns it. After a pause
+    /// of this member, it would overwrite what the client has written since its timeout.
+    pub(super) fn fail_if_late(&mut self, accepted: Accepted) -> Option<Accepted> {
+        if accepted.deadline.is_none_or(|at| self.now.monotonic < at) {
+            return Some(accepted);
+        }
+        let error = Error::Unavailable("the request reached its replica too late".into());
+        self.respond(accepted.origin, Err(error));
+        None
+    }
+
+    /// How long a member waits for the response to a request that it has forwarded.
+    fn forward_timeout(&self) -> Duration {
+        self.config.request_timeout + self.config.session_timeout + FORWARD_MARGIN
+    }
+
     fn route(&mut self, accepted: Accepted) -> Result<(), StateError> {
+        let Some(accepted) = self.fail_if_late(accepted) else {
+            return Ok(());
+        };
         let partition = accepted.partition;
         let (is_owner, is_serving) = (self.owned.contains(partition), self.serves(partition));
         if self.pending.blocked.contains(partition) {
@@ -102,12 +127,19 @@ impl<S: Read> Node<S> {
 
     pub(super) fn forward(&mut self, ordinal: u32, to_actor: Actor, accepted: Accepted) {
         let (id, request) = (self.next_id(), proto::encode_request(&accepted.request));
+        let own_deadline = accepted.at + self.forward_timeout();
+        let deadline = accepted
+            .deadline
+            .map_or(own_deadline, |it| it.min(own_deadline));
+        let peer = self.local_peer(ordinal);
+        let deadline = peer.and_then(|peer| peer.clock_at(deadline));
         self.send(
             self.local_id(ordinal),
             Message::Forward(Forward {
                 id,
                 to_actor,
                 request,
+                deadline_ms: deadline.map(|at| at.as_millis() as u64),
             }),
         );
         self.pending.forwarded.insert(id, (ordinal, accepted));
@@ -134,8 +166,9 @@ impl<S: Read> Node<S> {
                 "the replica restarted; a write may have taken effect".into(),
             )),
         };
+        let deadline = forward.deadline_ms.map(Duration::from_millis);
         match request {
-            Ok(request) => return self.accept(origin, request),
+            Ok(request) => return self.accept(origin, request, deadline),
             Err(error) => self.respond(origin, Err(error)),
         }
         Ok(())
@@ -211,7 +244,7 @@ impl<S: Read> Node<S> {
             self.respond(write.origin, Err(Error::Timeout(error)));
         }
         self.reroute_reads();
-        let timeout = timeout + self.config.session_timeout + FORWARD_MARGIN;
+        let timeout = self.forward_timeout();
         let forwarded = self
             .pending
             .forwarded

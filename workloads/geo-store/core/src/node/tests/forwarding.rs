@@ -97,3 +97,66 @@ fn a_silent_replica_causes_a_timeout_and_then_gets_no_more_requests() {
         2000,
     );
 }
+
+#[test]
+fn a_forwarded_write_does_not_run_after_its_timeout() {
+    // The sender waits for 3,500 ms.
+    for (delay_ms, runs) in [(3300, true), (3500, false), (30_000, false)] {
+        let (mut cluster, replica, other) = pair();
+        cluster.step(other, Input::Request(0, request(set("v"))));
+        let delayed = std::mem::take(&mut cluster.messages);
+        cluster.wait(delay_ms);
+        cluster.messages = delayed;
+        cluster.wait(0);
+        let response = cluster.response.take().unwrap();
+        assert_eq!((response.is_ok(), cluster.has_key(replica)), (runs, runs));
+    }
+}
+
+#[test]
+fn a_forwarded_write_that_waited_for_a_quorum_read_does_not_run_after_its_timeout() {
+    let mut cluster = Cluster::of(&[("eu", 3, 2)]);
+    let has_no_copy = |at: &usize| cluster.status(*at).owned_partitions == 0;
+    let other = (0..3).find(has_no_copy).unwrap();
+    cluster.is_lost = |_, message| matches!(message, Message::ReadResponse(_));
+    let first = usize::try_from(cluster.nodes[0].0.placement.replicas(0)[0]).unwrap();
+    cluster.step(other, Input::Request(0, request(set("v"))));
+    cluster.wait(0);
+    assert_eq!(cluster.lost.len(), 1);
+
+    // The replica is paused, and reads the response before its next tick.
+    cluster.now.monotonic += Duration::from_secs(4);
+    let response = cluster.lost.remove(0);
+    cluster.step(first, Input::Message(response));
+    assert_unavailable(cluster.await_response(), "too late", 0);
+    assert!(!cluster.has_key(first));
+}
+
+#[test]
+fn reports_that_waited_for_a_paused_member_do_not_shorten_its_deadlines() {
+    let (mut cluster, replica, other) = pair();
+    cluster.nodes[replica].0.send_reports();
+    cluster.step(replica, Input::DiskFull(false));
+    cluster.now.monotonic += Duration::from_secs(30);
+    cluster.wait(0);
+    cluster.write(other, WriteLevel::One, set("v"));
+    assert!(cluster.has_key(replica));
+}
+
+#[test]
+fn a_restarted_replica_has_a_new_clock() {
+    let (mut cluster, replica, other) = pair();
+    let mut peer = cluster.nodes[other].0.peers.remove(0);
+    let (actor, report) = (peer.actor().unwrap(), peer.report.clone());
+    let (now, seconds) = (cluster.now.monotonic, Duration::from_secs);
+    assert_eq!(peer.id, cluster.id(replica));
+    let first_report = |monotonic_ms| message::Report {
+        since: 0,
+        monotonic_ms,
+        ..report.clone()
+    };
+    peer.receive(actor + 1, first_report(Some(1000)), 0, now);
+    assert_eq!(peer.clock_at(now + seconds(1000)), Some(seconds(1000)));
+    peer.receive(actor + 2, first_report(None), 0, now);
+    assert_eq!(peer.clock_at(now), None);
+}
