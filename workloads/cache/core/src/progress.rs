@@ -89,4 +89,20 @@ mod tests {
             assert!(calls.load(Relaxed) >= CALLS, "{request}");
         }
     }
+
+    #[test]
+    fn compiling_libraries_reports_progress() {
+        let calls = Arc::new(AtomicU32::new(0));
+        let counted = Arc::clone(&calls);
+        let mut client = Client::new(Settings {
+            on_progress: ProgressHook::new(move || _ = counted.fetch_add(1, Relaxed)),
+            ..Settings::default()
+        });
+        client.engine.raise_feature_level(5);
+        let library = "#!lua name=l\nredis.register_function('f', function() return 1 end)";
+        for _ in 0..STEPS_PER_CALL {
+            client.send(["function", "load", "replace", library]);
+        }
+        assert_eq!(calls.load(Relaxed), 1);
+    }
 }

@@ -161,3 +161,33 @@ fn has_record_from(batch: &Batch<'_>, from: Offset) -> bool {
         || from <= header.base_offset
         || batch.records().flatten().any(|one| one.offset >= from)
 }
+
+#[cfg(test)]
+mod tests {
+    use quorate_kafka::{NewRecord, ProducerStamp, build_batch};
+
+    use super::*;
+
+    #[test]
+    fn empty_batches_merge_while_their_offsets_fit_into_one() {
+        let batch = build_batch(&[NewRecord::default()], ProducerStamp::NONE);
+        let header = BatchHeader::read(&batch).unwrap();
+        let most = Offset::from(i32::MAX);
+        for (last, batches) in [(most, 1), (most + 1, 2)] {
+            let mut response = Response {
+                max_bytes: usize::MAX,
+                at_least_one: true,
+                next: 0,
+                parts: Vec::new(),
+                bytes: 0,
+                gap: None,
+                has_records: false,
+            };
+            response.widen_gap(header.at(0, 0));
+            response.widen_gap(header.at(1, 0).spanning_to(last));
+            response.close_gap();
+            let end = BatchHeader::read(response.parts.last().unwrap()).unwrap();
+            assert_eq!((response.parts.len(), end.last_offset()), (batches, last));
+        }
+    }
+}

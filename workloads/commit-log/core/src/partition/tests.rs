@@ -280,3 +280,43 @@ fn tombstones_stay_while_a_follower_copies_the_log() {
         assert_eq!(partition.log().unwrap().tombstone_horizon() > 0, is_removed);
     }
 }
+
+#[test]
+fn a_requested_compaction_ignores_the_dirty_ratio_only_until_it_is_done() {
+    let mut partition = follower(1);
+    let settings = TopicSettings {
+        compacts: true,
+        segment_bytes: 100,
+        ..TopicSettings::default()
+    };
+    partition.assign(1, &state_with(1, &[1]), 1, &settings);
+    let append = |partition: &mut Partition, keys: std::ops::Range<u8>| {
+        for key in keys {
+            let record = NewRecord {
+                key: Some(&[key]),
+                value: Some(b"value"),
+                ..NewRecord::default()
+            };
+            let batch = build_batch(&[record], ProducerStamp::NONE);
+            partition.append(&batch, Acks::Leader, 0).unwrap();
+        }
+        flush(partition);
+    };
+    let compacts = |partition: &mut Partition| {
+        let mut next = partition.begin_clean(100, 0);
+        let has_begun = next.is_some();
+        while let Some(mut job) = next {
+            let result = job.run();
+            next = partition.end_clean(job, result);
+        }
+        has_begun
+    };
+    for keys in [0..40, 40..44] {
+        append(&mut partition, keys);
+        partition.request_compaction().unwrap();
+        flush(&mut partition);
+        assert!(compacts(&mut partition));
+    }
+    append(&mut partition, 44..48);
+    assert!(!compacts(&mut partition));
+}

@@ -199,3 +199,18 @@ fn an_append_needs_the_feature_level_of_streams() {
         level::STREAMS
     );
 }
+
+#[test]
+fn an_append_waits_for_a_prepared_seal() {
+    let ranges = TestRanges::split_at(&[]);
+    let prepare = Prepare {
+        batch: batch([log().seal(None)]),
+        ..Prepare::default()
+    };
+    assert!(matches!(
+        ranges.call(Op::Prepare(prepare)),
+        Outcome::Prepared(_)
+    ));
+    let outcome = ranges.call(Op::Write(batch([append(2_000)])));
+    assert_eq!(outcome, Outcome::Locked(log().seal_key()));
+}

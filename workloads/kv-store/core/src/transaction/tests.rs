@@ -479,3 +479,16 @@ fn a_backup_that_still_reads_outlasts_the_backup_timeout() {
         }
     }
 }
+
+#[test]
+fn a_transaction_that_prepares_in_order_is_aborted_at_its_deadline() {
+    for (waited_ms, commits) in [(4_999, true), (5_000, false)] {
+        let mut fixture = Fixture::new();
+        fixture.request(0, Request::Batch(batch([put("a", 1), put("e", 1)])));
+        fixture.ctx.now += Duration::from_millis(waited_ms);
+        fixture.deliver_many(100);
+        fixture.assert_finished();
+        assert_eq!(fixture.replies[&0].is_ok(), commits);
+        assert_eq!(fixture.values()[4], i64::from(commits));
+    }
+}

@@ -400,3 +400,17 @@ fn silent_members_are_reported_only_on_request() {
         [ControllerResponse::Failed([].into())]
     );
 }
+
+#[test]
+fn a_failover_asks_the_candidates_for_their_positions_once() {
+    let mut fixture = Fixture::new();
+    fixture.both_in_sync();
+    fixture.renew("a");
+    fixture.responses.clear();
+    fixture.wait(LEASE * 11 / 10);
+    fixture.wait(LEASE / 100);
+    let asked = fixture.responses.iter().filter_map(|(to, response)| {
+        matches!(response, ControllerResponse::ReportPosition).then_some(&**to)
+    });
+    assert_eq!(Vec::from_iter(asked), ["b"]);
+}

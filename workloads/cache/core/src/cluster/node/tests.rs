@@ -584,3 +584,36 @@ fn a_delayed_replication_stream_is_not_applied_as_an_import() {
     }
     assert_eq!(fixture.nodes[1].execute(&["GET", "key"]), "$3\r\nnew\r\n");
 }
+
+#[test]
+fn a_replica_that_is_only_proposed_does_not_make_a_write_replicated() {
+    let mut fixture = Fixture::new(Acknowledge::Replica);
+    fixture.run();
+    fixture.now += Duration::from_millis(500);
+    assert_eq!(fixture.proposal(), Some(vec!["a".into(), "b".into()]));
+    fixture.lease();
+    let barrier = fixture.set("1");
+    fixture.run();
+    assert_eq!(fixture.nodes[1].execute(&["GET", "key"]), "$1\r\n1\r\n");
+    assert_eq!(fixture.release(barrier), Release::Wait);
+}
+
+#[test]
+fn a_node_sends_its_renewals_to_the_controller_that_another_member_names() {
+    let mut fixture = Fixture::new(Acknowledge::Primary);
+    fixture.run();
+    let redirect = ControllerResponse::ActiveController(Some("c".into()));
+    fixture.deliver(1, Message::Response(redirect));
+    fixture.now += Duration::from_millis(10);
+    let renewals = fixture
+        .flush(1)
+        .into_iter()
+        .filter_map(|effect| match effect {
+            Effect::Send {
+                to,
+                message: Message::Request(ControllerRequest::Renew { .. }),
+            } => Some(to),
+            _ => None,
+        });
+    assert_eq!(Vec::from_iter(renewals), [Name::from("c")]);
+}

@@ -1,6 +1,7 @@
 //! The consistency levels that span regions.
 
 use super::*;
+use crate::node::partition::Recovery;
 
 fn three_regions() -> Cluster {
     Cluster::of(&[("eu", 1, 1), ("us", 3, 3), ("ap", 1, 1)])
@@ -46,4 +47,15 @@ fn a_majority_read_sees_a_majority_write_that_its_region_has_missed() {
     cluster
         .call(4, WriteLevel::One, ReadLevel::AllRegions, Describe)
         .unwrap_err();
+}
+
+#[test]
+fn a_new_topology_suspends_sessions_only_in_the_partitions_that_a_member_loses() {
+    let mut cluster = Cluster::two_regions();
+    let regions = [("eu", 1, 1), ("us", 0, 1)];
+    for (at, expected) in [(0, Recovery::Done), (1, Recovery::Collecting)] {
+        assert_eq!(cluster.nodes[at].0.state(0).global_recovery, Recovery::Done);
+        cluster.step(at, Input::Topology(topology(&regions)));
+        assert_eq!(cluster.nodes[at].0.state(0).global_recovery, expected);
+    }
 }

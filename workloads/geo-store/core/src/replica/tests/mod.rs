@@ -18,6 +18,7 @@ mod oracle;
 mod properties;
 mod redis;
 pub mod redis_client;
+mod redis_commands;
 mod requests;
 mod sessions;
 mod specification;

@@ -138,3 +138,22 @@ fn a_purge_neither_loses_a_write_nor_lets_an_old_hint_undo_a_delete() {
     assert_eq!(cluster.get(2, "deleted", 3), None);
     assert_eq!(cluster.get(0, "kept", 1).unwrap(), "v");
 }
+
+#[test]
+fn a_tombstone_stays_while_a_live_voter_does_not_hand_in_its_writes() {
+    let mut cluster = Cluster::new(EventualConfig {
+        tombstone_lifetime: Duration::from_secs(8),
+        ..EventualConfig::default()
+    });
+    cluster.write(0, delete("deleted", 3)).unwrap();
+    cluster.isolate(&[2]);
+    for _ in 0..30 {
+        let ctx = &mut cluster.members[0].ctx;
+        ctx.peers.on_message(MemberId(2), ctx.now);
+        cluster.run(1);
+    }
+    assert!(cluster.members[0].committed(&key("deleted")).is_some());
+    cluster.isolate(&[]);
+    cluster.run(12);
+    assert_eq!(cluster.members[0].committed(&key("deleted")), None);
+}

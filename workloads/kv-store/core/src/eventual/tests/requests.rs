@@ -268,3 +268,14 @@ fn a_replica_withholds_a_value_that_exceeds_the_bound() {
     );
     assert!(cluster.request(3, get(size)).is_ok());
 }
+
+#[test]
+fn a_read_without_enough_replicas_fails_at_the_request_timeout() {
+    let mut cluster = Cluster::new(without_repair());
+    cluster.isolate(&[1, 2]);
+    let started = cluster.members[0].ctx.now;
+    let (key, level) = (key("k"), ReadLevel::Eventual { r: 2 });
+    let result = cluster.request(0, Request::Get { key, level });
+    assert!(matches!(result, Err(Error::Unavailable(cause)) if cause.contains("r=2")));
+    assert_eq!(cluster.members[0].ctx.now - started, Duration::from_secs(5));
+}

@@ -236,3 +236,29 @@ fn a_lagging_voter_a_dead_voter_and_an_election_block_restarts() {
     assert_eq!(check(cluster.member(0), Some(0), &[0, 1, 2]), "m-0 m-1");
     assert_eq!(check(cluster.member(0), Some(2), &[]), "RangeElection");
 }
+
+#[test]
+fn usage_outlasts_a_change_of_leader_but_not_of_bounds() {
+    let mut cluster = TestCluster::new(3);
+    let TestMember { placement, ctx, .. } = cluster.member(1);
+    let mut hot = range(0, 1, &[0, 1, 2]);
+    hot.usage.is_hot = true;
+    placement.gossip.publish(&hot, ctx);
+    for (descriptor, is_hot) in [
+        (hot.descriptor, true),
+        (
+            Descriptor {
+                generation: 2,
+                ..range(0, 2, &[0]).descriptor
+            },
+            false,
+        ),
+    ] {
+        let replica = ctx.replicas.entry(descriptor.id).or_default();
+        replica.descriptor = Some(descriptor.clone());
+        (replica.status.term, replica.status.leader) = (2, Some(MemberId(2)));
+        placement.on_replica_changed(descriptor.id, ctx).unwrap();
+        let known = placement.gossip.directory.get(&descriptor).unwrap();
+        assert_eq!((known.leader, known.usage.is_hot), (Some(2), is_hot));
+    }
+}
