@@ -1,7 +1,7 @@
 # The image of everything that Quorate runs: docker build -t quorate.local/quorate:dev .
 #
 # `cargo xtask image` builds the binaries and selects the files, with or without Docker.
-FROM rust:1.95.0-bookworm AS build
+FROM rust:1.100.1-bookworm AS build
 # libclang generates the bindings of RocksDB, and protoc those of the etcd client.
 # BusyBox goes into the image, for the jobs on JobQueue workers.
 RUN apt-get update \

@@ -5,7 +5,7 @@ kind: WebApp
 metadata:
   name: demo
 spec:
-  image: python:3.13-alpine
+  image: python:3.15-alpine
   security: {runAsUser: 65532}
   monitoring: {enabled: true}
   command: [python3, -c]

@@ -11,7 +11,7 @@ defaults:
 jobs:
   advisories:
     runs-on: ubuntu-24.04
-    container: rust:1.95.0-bookworm
+    container: rust:1.100.1-bookworm
     steps:
       - uses: actions/checkout@v5
         with:
@@ -21,7 +21,7 @@ jobs:
 
   parts:
     runs-on: ubuntu-24.04
-    container: rust:1.95.0-bookworm
+    container: rust:1.100.1-bookworm
     outputs:
       names: ${{ steps.list.outputs.names }}
     steps:
@@ -43,7 +43,7 @@ jobs:
         part: ${{ fromJSON(needs.parts.outputs.names) }}
     runs-on: ubuntu-24.04
     container:
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
       options: --privileged --init # for FUSE, iptables and the test cluster
     steps:
       - uses: actions/checkout@v5

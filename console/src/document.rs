@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use axum::response::{Html, IntoResponse, Response};
+use axum::response::{self, IntoResponse, Response};
 use http::StatusCode;
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 use quorate_resource_client::ClientError;
 
 use crate::context::Context;
@@ -23,13 +23,13 @@ pub(crate) struct Document {
     pub status: StatusCode,
     pub section: Section,
     pub title: String,
-    pub main: Markup,
+    pub main: Html,
     /// The pause before the script fetches the page again. `None` if it never changes.
     pub refresh: Option<Duration>,
 }
 
 impl Document {
-    pub fn new(section: Section, title: impl Into<String>, main: Markup) -> Self {
+    pub fn new(section: Section, title: impl Into<String>, main: Html) -> Self {
         Self {
             status: StatusCode::OK,
             section,
@@ -104,12 +104,12 @@ impl Document {
             div #toast role="status" {}
         };
         let page = skeleton(&self.title, base, Some("console.js"), body);
-        (self.status, Html(page)).into_response()
+        (self.status, response::Html(page)).into_response()
     }
 }
 
 /// The link to the start page. `base` is the folder that holds `assets`.
-pub(crate) fn brand(base: &str) -> Markup {
+pub(crate) fn brand(base: &str) -> Html {
     html! {
         a.brand href={ (base) "/" } {
             img src={ (base) "/assets/icon.svg" } alt="" width="20" height="20"; "Quorate"
@@ -118,7 +118,7 @@ pub(crate) fn brand(base: &str) -> Markup {
 }
 
 /// A whole HTML document.
-pub(crate) fn skeleton(title: &str, base: &str, script: Option<&str>, body: Markup) -> String {
+pub(crate) fn skeleton(title: &str, base: &str, script: Option<&str>, body: Html) -> String {
     let page = html! {
         (DOCTYPE)
         html lang="en" {

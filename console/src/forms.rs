@@ -3,7 +3,7 @@
 //! A confirmation quotes the state that its plan assumed, so that a stale plan can be refused.
 
 use anyhow::{Context, Result, ensure};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::page::Page;
 use crate::params::Params;
@@ -30,7 +30,7 @@ pub(crate) fn ensure_basis(form: &Params, current: &str) -> Result<()> {
 }
 
 /// The fields that identify an action.
-pub(crate) fn kept_fields(params: &Params) -> Markup {
+pub(crate) fn kept_fields(params: &Params) -> Html {
     html! {
         @for (name, value) in params.iter() {
             @if name != "basis" { (hidden_field(name, value)) }
@@ -39,7 +39,7 @@ pub(crate) fn kept_fields(params: &Params) -> Markup {
 }
 
 /// It does not say "Cancel", which is also an action on jobs.
-pub(crate) fn cancel_button() -> Markup {
+pub(crate) fn cancel_button() -> Html {
     html! { button type="button" data-close { "Close" } }
 }
 
@@ -47,10 +47,10 @@ pub(crate) fn cancel_button() -> Markup {
 pub(crate) fn confirmation(
     page: &Page,
     basis: &str,
-    fields: Markup,
+    fields: Html,
     label: &str,
     is_harmful: bool,
-) -> Markup {
+) -> Html {
     html! {
         form.buttons method="post" action=(page.tab_link("action", &[])) data-dialog {
             (kept_fields(&page.params))
@@ -63,6 +63,6 @@ pub(crate) fn confirmation(
 }
 
 /// A form whose buttons open plans.
-pub(crate) fn plan_buttons(page: &Page, buttons: Markup) -> Markup {
+pub(crate) fn plan_buttons(page: &Page, buttons: Html) -> Html {
     html! { form.actions action=(page.tab_link("action", &[])) data-dialog { (buttons) } }
 }

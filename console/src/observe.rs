@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::{fs, io};
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::assets::ASSETS;
 use crate::document::{brand, skeleton};
@@ -44,7 +44,7 @@ pub fn write_observe_pages(folder: &Path) -> io::Result<()> {
     Ok(())
 }
 
-fn page(title: &str, base: &str, script: Option<&str>, main: Markup) -> String {
+fn page(title: &str, base: &str, script: Option<&str>, main: Html) -> String {
     let body = html! {
         header.top {
             (brand(base))

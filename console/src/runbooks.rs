@@ -1,6 +1,6 @@
 //! The runbooks of `docs/runbooks`, one troubleshooting page per alert, embedded in the binary.
 
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};
 use serde_json::Value;
 
@@ -67,7 +67,7 @@ pub(crate) fn alerts() -> impl Iterator<Item = &'static str> {
 }
 
 /// Links to `ALERT.html` in `folder`.
-pub(crate) fn index(folder: &str) -> Markup {
+pub(crate) fn index(folder: &str) -> Html {
     html! {
         h1 { "Runbooks" }
         ul.card.runbooks {
@@ -76,9 +76,9 @@ pub(crate) fn index(folder: &str) -> Markup {
     }
 }
 
-pub(crate) fn article(alert: &str) -> Option<Markup> {
+pub(crate) fn article(alert: &str) -> Option<Html> {
     let (_, markdown) = RUNBOOKS.iter().find(|(name, _)| *name == alert)?;
-    Some(html! { article.card.prose { (PreEscaped(render(markdown))) } })
+    Some(html! { article.card.prose { (Html::from_already_escaped(render(markdown))) } })
 }
 
 /// Sets `runbook_url` on the alerts of a rule group. `base` is the URL of the folder of the runbooks.

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use futures::future::LocalBoxFuture;
-use maud::Markup;
+use maud::Html;
 
 use crate::page::Page;
 use crate::params::Params;
@@ -20,7 +20,7 @@ pub(crate) struct Tab {
     pub path: &'static str,
     pub title: &'static str,
     /// An error is shown in place of the content.
-    pub render: for<'a> fn(&'a Page) -> LocalBoxFuture<'a, Result<Markup>>,
+    pub render: for<'a> fn(&'a Page) -> LocalBoxFuture<'a, Result<Html>>,
 }
 
 /// An action on something inside a resource, such as a job.
@@ -30,7 +30,7 @@ pub(crate) struct KindAction {
     /// The heading of its dialog, which names what it acts on.
     pub title: fn(&Params) -> String,
     /// Says what would happen, and ends with a confirmation. It must only read.
-    pub plan: for<'a> fn(&'a Page) -> LocalBoxFuture<'a, Result<Markup>>,
+    pub plan: for<'a> fn(&'a Page) -> LocalBoxFuture<'a, Result<Html>>,
     /// Carries out the confirmed form, and returns a sentence that says so.
     pub apply: for<'a> fn(&'a Page, &'a Params) -> LocalBoxFuture<'a, Result<String>>,
 }

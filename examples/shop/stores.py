@@ -60,7 +60,7 @@ def call(kind: str, method: str, path: str, accept: int = 200, **options: Any) -
         method,
         os.environ[f"{kind}_URL"] + path,
         headers={"Authorization": f"Bearer {token}"} if token else {},
-        verify=os.getenv(f"{kind}_CA_FILE", True),
+        verify=os.getenv(f"{kind}_CA_FILE") or True,
         timeout=TIMEOUT_SECONDS,
         **options,
     )

@@ -10,11 +10,14 @@ runs:
         apt-get update -qq
     - uses: actions/setup-go@v6
       with:
-        go-version: "1.26"
+        go-version: "1.27"
         cache: false
     - uses: actions/setup-node@v5
       with:
-        node-version: 22
+        node-version: 26
+    - uses: actions/setup-python@v6
+      with:
+        python-version: "3.15"
     - uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none

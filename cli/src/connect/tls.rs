@@ -76,7 +76,7 @@ pub(crate) fn read_identity((certificate, key): (&Path, &Path)) -> Result<Arc<Si
         .with_context(|| format!("cannot read a certificate from {}", certificate.display()))?;
     let key = PrivateKeyDer::from_pem_file(key)
         .with_context(|| format!("cannot read a private key from {}", key.display()))?;
-    let pair = CertifiedKey::from_der(chain, key, &rustls::crypto::ring::default_provider())
+    let pair = CertifiedKey::from_der(chain, key, &quorate_certificates::crypto_provider())
         .context("the files are not a certificate and its key")?;
     Ok(Arc::new(pair.into()))
 }

@@ -1,7 +1,7 @@
 //! The actions that are a patch of the resource: scale, restart, rollout commands and backups.
 
 use anyhow::{Context, Result, bail};
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_dry_run::{ActionKind, DryRunResult};
 use quorate_kind_clients::redactor::Redactor;
 use quorate_local::{BACKUP, Difference, ROLLOUT, RolloutVerb, merge_patch};
@@ -89,7 +89,7 @@ impl Change {
         })
     }
 
-    pub async fn plan(self, page: &Page) -> Result<Markup> {
+    pub async fn plan(self, page: &Page) -> Result<Html> {
         if self != Self::Scale {
             return self.steps_and_confirmation(page).await;
         }
@@ -108,7 +108,7 @@ impl Change {
         Ok(html! { (size_form(page)?) (plan) })
     }
 
-    async fn steps_and_confirmation(self, page: &Page) -> Result<Markup> {
+    async fn steps_and_confirmation(self, page: &Page) -> Result<Html> {
         let resource = page.resource();
         let patch = self.patch(page, &page.params)?;
         let (steps, is_harmful) = if self == Self::Backup {
@@ -151,7 +151,7 @@ fn size_path(page: &Page) -> Result<Vec<String>> {
     path.with_context(|| format!("a {} cannot be scaled", page.resource_type.kind))
 }
 
-fn size_form(page: &Page) -> Result<Markup> {
+fn size_form(page: &Page) -> Result<Html> {
     let path = size_path(page)?;
     let current = path
         .iter()
@@ -172,7 +172,7 @@ fn size_form(page: &Page) -> Result<Markup> {
 }
 
 /// What `quorate plan` predicts for the patched resource, and whether that deserves a warning.
-async fn dry_run(page: &Page, patch: &Value) -> Result<(Markup, bool)> {
+async fn dry_run(page: &Page, patch: &Value) -> Result<(Html, bool)> {
     let resource = page.resource();
     let mut changed = resource.clone();
     merge_patch(&mut changed, patch);
@@ -232,7 +232,7 @@ fn manifest(resource: &Value) -> Value {
     manifest
 }
 
-fn steps(result: &DryRunResult, has_members: bool, redactor: &Redactor) -> Markup {
+fn steps(result: &DryRunResult, has_members: bool, redactor: &Redactor) -> Html {
     let end = &result.final_state;
     let outcome = if has_members {
         final_line(end)
@@ -271,7 +271,7 @@ pub(crate) fn backup_destination(spec: &Value) -> String {
     }
 }
 
-fn backup_steps(resource: &Value) -> Markup {
+fn backup_steps(resource: &Value) -> Html {
     let spec = &resource["spec"]["backup"];
     let stored = items(&resource["status"]["backup"]["backups"]).len();
     html! {

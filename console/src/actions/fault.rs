@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_faults::{Injector, LocalInjector};
 use quorate_lab_plan::{Fault, FaultAction};
 use quorate_operations::status::member_row::MemberRow;
@@ -105,7 +105,7 @@ impl MemberFault {
         Ok((injector, fault))
     }
 
-    pub async fn plan(self, page: &Page) -> Result<Markup> {
+    pub async fn plan(self, page: &Page) -> Result<Html> {
         let victim = victim(page, &page.params).await?;
         self.prepare(page, &victim.name).await?;
         let others = page

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::page::Page;
 use crate::params::Params;
@@ -19,7 +19,7 @@ pub(super) async fn heal(page: &Page, form: &Params) -> Result<String> {
 }
 
 /// A notice for each fault of this resource, with a button that ends it.
-pub(crate) fn active_faults(page: &Page) -> Markup {
+pub(crate) fn active_faults(page: &Page) -> Html {
     let own = page.context.faults.of(page.resource());
     if !own.is_empty() {
         page.refresh_every(REFRESH_INTERVAL);

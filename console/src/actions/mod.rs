@@ -6,7 +6,7 @@ mod heal;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use http::StatusCode;
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_local::{BACKUP, RolloutVerb};
 use quorate_operations::status::fields::items;
 use quorate_operations::{backup, rollout};
@@ -151,7 +151,7 @@ fn has_volume(pod: &Value) -> bool {
     volumes.any(|volume| volume["persistentVolumeClaim"].is_object())
 }
 
-pub(crate) fn resource_buttons(page: &Page) -> Markup {
+pub(crate) fn resource_buttons(page: &Page) -> Html {
     plan_buttons(
         page,
         html! {
@@ -165,7 +165,7 @@ pub(crate) fn resource_buttons(page: &Page) -> Markup {
 }
 
 /// The commands that apply to the rollout's current phase.
-pub(crate) fn rollout_buttons(page: &Page) -> Markup {
+pub(crate) fn rollout_buttons(page: &Page) -> Html {
     plan_buttons(
         page,
         html! {
@@ -178,7 +178,7 @@ pub(crate) fn rollout_buttons(page: &Page) -> Markup {
     )
 }
 
-pub(crate) fn fault_buttons(page: &Page, member: &str) -> Markup {
+pub(crate) fn fault_buttons(page: &Page, member: &str) -> Html {
     plan_buttons(
         page,
         html! {

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_operations::backup;
 use quorate_operations::status::fields::{items, text};
 use quorate_operations::status::summary;
@@ -12,7 +12,7 @@ use crate::page::Page;
 use crate::widgets::format::{ago, bytes};
 use crate::widgets::{Table, Tone, badge, card, empty, facts};
 
-pub(super) async fn render(page: &Page) -> Result<Markup> {
+pub(super) async fn render(page: &Page) -> Result<Html> {
     let resource = page.resource();
     if let Err(error) = backup::ensure_configured(resource) {
         return Ok(card("Backups", empty(format!("No backups: {error}."))));

@@ -1,7 +1,7 @@
 //! The events of a resource, or of one of its pods.
 
 use anyhow::Result;
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_kind_clients::redactor::Redactor;
 use quorate_operations::status::fields::{name, text};
 use quorate_resource_client::event_time;
@@ -12,7 +12,7 @@ use crate::page::Page;
 use crate::widgets::format::ago;
 use crate::widgets::{Table, Tone, badge, card, filter_form, message, select_field};
 
-pub(super) async fn render(page: &Page) -> Result<Markup> {
+pub(super) async fn render(page: &Page) -> Result<Html> {
     // `quorate up` records no events about pods.
     let pods = if page.context.is_local() {
         &[]
@@ -47,7 +47,7 @@ pub(super) fn table() -> Table<'static> {
         .if_empty("No events.")
 }
 
-pub(super) fn row(event: &Value, redactor: &Redactor) -> Markup {
+pub(super) fn row(event: &Value, redactor: &Redactor) -> Html {
     let is_warning = event["type"] == "Warning";
     let count = event["series"]["count"]
         .as_u64()

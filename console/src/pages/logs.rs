@@ -3,7 +3,7 @@
 use std::io;
 
 use anyhow::{Context, Result, ensure};
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_operations::status::fields::{name, text};
 use quorate_resource_client::{LogOptions, containers};
 use serde_json::Value;
@@ -22,7 +22,7 @@ pub(super) async fn find_pod<'a>(page: &'a Page, wanted: &str) -> Result<&'a Val
     found.with_context(|| format!("{} has no pod {wanted}", page.name()))
 }
 
-pub(super) async fn render(page: &Page) -> Result<Markup> {
+pub(super) async fn render(page: &Page) -> Result<Html> {
     let (params, pods) = (&page.params, page.pods().await?);
     let Some(wanted) = params.get("pod").or(pods.first().map(name)) else {
         return Ok(card("Logs", empty("No pods.")));
@@ -54,7 +54,7 @@ pub(super) async fn render(page: &Page) -> Result<Markup> {
     Ok(card("Logs", html! { (form) (or_error(log)) }))
 }
 
-async fn log(page: &Page, pod: &str) -> Result<Markup> {
+async fn log(page: &Page, pod: &str) -> Result<Html> {
     let lines = page.params.number("lines")?.unwrap_or(DEFAULT_LINES);
     ensure!(
         lines <= MAX_LINES,

@@ -1,7 +1,7 @@
 //! The table of a resource's members.
 
 use anyhow::Result;
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_kind_clients::redactor::Redactor;
 use quorate_operations::status::member_row::MemberRow;
 
@@ -9,7 +9,7 @@ use crate::actions;
 use crate::page::Page;
 use crate::widgets::{PAGE_SIZE, Table, Tone, badge};
 
-pub(super) async fn render(page: &Page, redactor: &Redactor) -> Result<Markup> {
+pub(super) async fn render(page: &Page, redactor: &Redactor) -> Result<Html> {
     let (rows, failures) = page.statuses_and_failures().await;
     let mut rows = Vec::from_iter(rows);
     if rows.len() > PAGE_SIZE {
@@ -56,7 +56,7 @@ pub(super) async fn render(page: &Page, redactor: &Redactor) -> Result<Markup> {
     })
 }
 
-fn state(row: &MemberRow) -> Markup {
+fn state(row: &MemberRow) -> Html {
     match row.state.as_deref() {
         _ if row.ready && row.reachable => badge(Tone::Good, "Ready"),
         Some("Running") | None if !row.reachable => badge(Tone::Bad, "Unreachable"),
@@ -67,7 +67,7 @@ fn state(row: &MemberRow) -> Markup {
 }
 
 /// A silent member's recorded role would show two leaders after an election.
-fn role(row: &MemberRow) -> Markup {
+fn role(row: &MemberRow) -> Html {
     match row.role.as_deref().filter(|_| row.reachable) {
         Some(role @ "Leader") => badge(Tone::Info, role),
         Some(role @ ("Candidate" | "PreCandidate")) => badge(Tone::Warn, role),

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, anyhow, bail};
 use axum::Json;
 use axum::response::{IntoResponse, Response};
 use http::StatusCode;
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_client::QueryRange;
 use quorate_local::MonitoredResource;
 use quorate_operations::status::discovery;
@@ -72,7 +72,7 @@ async fn read(page: &Page) -> Result<Rc<(Objectives, String)>, String> {
 }
 
 /// The firing alerts, without making the page wait for a slow or missing Prometheus.
-pub(super) async fn alerts_if_quick(page: &Page) -> Markup {
+pub(super) async fn alerts_if_quick(page: &Page) -> Html {
     const STARTED: &str = "objectives/started";
     if page.recall::<()>(STARTED).is_none() {
         page.remember(STARTED, (), scrape_interval(page));
@@ -84,12 +84,12 @@ pub(super) async fn alerts_if_quick(page: &Page) -> Markup {
         });
         let _ = timeout(QUICK, update).await;
     }
-    page.recall::<Markup>(ALERTS)
+    page.recall::<Html>(ALERTS)
         .map(Rc::unwrap_or_clone)
         .unwrap_or_default()
 }
 
-fn alerts(page: &Page, objectives: &Objectives) -> Markup {
+fn alerts(page: &Page, objectives: &Objectives) -> Html {
     // One incident may fire with both severities, and `page` sorts first.
     let mut seen = BTreeSet::new();
     let alerts = objectives.alerts.iter().flatten();
@@ -106,7 +106,7 @@ fn alerts(page: &Page, objectives: &Objectives) -> Markup {
 }
 
 /// The choice of the plotted period, in seconds.
-pub(crate) fn range_field(selected: Option<&str>) -> Markup {
+pub(crate) fn range_field(selected: Option<&str>) -> Html {
     let ranges = [
         ("300", "5 minutes"),
         ("1800", "30 minutes"),
@@ -116,7 +116,7 @@ pub(crate) fn range_field(selected: Option<&str>) -> Markup {
     select_field("Last", "range", selected, ranges)
 }
 
-pub(super) async fn render(page: &Page) -> Result<Markup> {
+pub(super) async fn render(page: &Page) -> Result<Html> {
     let state = match read(page).await {
         Ok(state) => state,
         Err(cause) => {

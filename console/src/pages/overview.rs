@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_kind_clients::redactor::Redactor;
 use quorate_operations::rollout::status_line;
 use quorate_operations::status::certificate::Certificate;
@@ -25,7 +25,7 @@ const RECENT_EVENTS: usize = 6;
 /// How long the check for a running operator is reused. It lists pods in all namespaces.
 const OPERATOR_CHECK_LIFETIME: Duration = Duration::from_secs(15);
 
-pub(super) async fn render(page: &Page) -> Result<Markup> {
+pub(super) async fn render(page: &Page) -> Result<Html> {
     let (operator, rows, redactor, alerts, traffic, events) = tokio::join!(
         operator_notice(page),
         page.statuses(),
@@ -54,7 +54,7 @@ pub(super) async fn render(page: &Page) -> Result<Markup> {
     })
 }
 
-fn health(page: &Page, redactor: &Redactor) -> Markup {
+fn health(page: &Page, redactor: &Redactor) -> Html {
     let health = Health::of(page.resource());
     html! {
         div #health {
@@ -64,7 +64,7 @@ fn health(page: &Page, redactor: &Redactor) -> Markup {
 }
 
 /// A notice if no operator runs. Nothing if that is unknown.
-async fn operator_notice(page: &Page) -> Markup {
+async fn operator_notice(page: &Page) -> Html {
     const KEY: &str = "overview/operator";
     let warning = match page.recall::<Option<String>>(KEY) {
         Some(known) => known,
@@ -84,7 +84,7 @@ async fn operator_notice(page: &Page) -> Markup {
     }
 }
 
-fn vital_figures(page: &Page, rows: &[MemberRow]) -> Markup {
+fn vital_figures(page: &Page, rows: &[MemberRow]) -> Html {
     let vitals = vitals::of(page.resource(), rows, Timestamp::now());
     if vitals.is_empty() {
         return html! {};
@@ -96,7 +96,7 @@ fn vital_figures(page: &Page, rows: &[MemberRow]) -> Markup {
 }
 
 /// A notice if too few voters respond to elect a leader. The members show that before the operator.
-fn lost_quorum(rows: &[MemberRow]) -> Option<Markup> {
+fn lost_quorum(rows: &[MemberRow]) -> Option<Html> {
     let groups = rows.iter().filter_map(MemberRow::group);
     let newest = &groups
         .max_by_key(|it| it.configuration.index)?
@@ -117,7 +117,7 @@ fn lost_quorum(rows: &[MemberRow]) -> Option<Markup> {
     }))
 }
 
-fn figures(page: &Page, rows: &[MemberRow]) -> Markup {
+fn figures(page: &Page, rows: &[MemberRow]) -> Html {
     let status = &page.resource()["status"];
     let ready = rows.iter().filter(|row| row.ready && row.reachable).count();
     let mut figures = vec![(
@@ -148,7 +148,7 @@ fn figures(page: &Page, rows: &[MemberRow]) -> Markup {
 }
 
 /// Nothing unless a rollout is in progress.
-fn rollout(page: &Page, rows: &[MemberRow], redactor: &Redactor) -> Markup {
+fn rollout(page: &Page, rows: &[MemberRow], redactor: &Redactor) -> Html {
     let status = &page.resource()["status"];
     let rollout = &status["rollout"];
     if rollout.is_null() {
@@ -175,7 +175,7 @@ fn rollout(page: &Page, rows: &[MemberRow], redactor: &Redactor) -> Markup {
     )
 }
 
-async fn state(page: &Page, rows: &[MemberRow], redactor: &Redactor) -> Markup {
+async fn state(page: &Page, rows: &[MemberRow], redactor: &Redactor) -> Html {
     let (resource, now) = (page.resource(), Timestamp::now());
     let status = &resource["status"];
     let certificate = match page.resource_type.certificates(resource) {

@@ -6,11 +6,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use axum::response::{Html, IntoResponse, Response};
+use axum::response::{self, IntoResponse, Response};
 use http::StatusCode;
 use http::header::CONTENT_SECURITY_POLICY;
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 use tokio::task::spawn_blocking;
 
 use crate::context::Context;
@@ -91,7 +91,7 @@ pub(crate) async fn list(context: &Context, params: &Params) -> Document {
     Document::new(REPORTS, "Lab reports", main).refreshed(REFRESH_INTERVAL)
 }
 
-fn table(folder: &Path, base: &str, params: &Params) -> Result<Markup> {
+fn table(folder: &Path, base: &str, params: &Params) -> Result<Html> {
     let reports = find(folder).with_context(|| format!("cannot list {}", folder.display()))?;
     let table = Table::new("Lab reports")
         .column("Run")
@@ -123,7 +123,9 @@ pub(crate) async fn serve(context: &Context, path: &[&str]) -> Response {
         std::fs::read(folder.join(run).join(FILE))
     });
     match content.await.unwrap_or_else(|error| Err(error.into())) {
-        Ok(content) => ([(CONTENT_SECURITY_POLICY, POLICY)], Html(content)).into_response(),
+        Ok(content) => {
+            ([(CONTENT_SECURITY_POLICY, POLICY)], response::Html(content)).into_response()
+        }
         Err(error) => (StatusCode::NOT_FOUND, error.to_string()).into_response(),
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::anyhow;
-use maud::{Markup, html};
+use maud::{Html, html};
 use tokio::time::timeout;
 
 use super::{backups, events, logs, objectives, overview, spec};
@@ -89,7 +89,7 @@ pub(crate) async fn tab(page: &Page, path: &str) -> Document {
     Document::new(RESOURCES, title, main).refreshed(page.refresh_interval())
 }
 
-fn heading(page: &Page) -> Markup {
+fn heading(page: &Page) -> Html {
     let health = Health::of(page.resource());
     html! {
         div.heading {

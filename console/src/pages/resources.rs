@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::Result;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::context::Context;
 use crate::document::{Document, RESOURCES};
@@ -55,7 +55,7 @@ fn link(context: &Context, it: &Summary) -> String {
 }
 
 /// How many resources are in each state, the worst first.
-fn tally(state: &State) -> Markup {
+fn tally(state: &State) -> Html {
     let mut counts = BTreeMap::<_, usize>::new();
     for Summary { health, .. } in state.resources.values() {
         *counts.entry((health.tone, health.word)).or_default() += 1;
@@ -69,7 +69,7 @@ fn tally(state: &State) -> Markup {
     }
 }
 
-fn problems(state: &State) -> Markup {
+fn problems(state: &State) -> Html {
     let mut kinds_by_cause = BTreeMap::<_, Vec<_>>::new();
     for kind in custom_types().map(|it| it.kind.as_str()) {
         let problem = state.problems.get(kind);
@@ -84,7 +84,7 @@ fn problems(state: &State) -> Markup {
     }
 }
 
-fn table(context: &Context, state: &State, params: &Params) -> Result<Markup> {
+fn table(context: &Context, state: &State, params: &Params) -> Result<Html> {
     let wanted = params.get("q").unwrap_or_default().trim().to_lowercase();
     let mut shown = Vec::from_iter(state.resources.values().filter(|it| {
         (it.name.contains(&wanted) || it.namespace.contains(&wanted))

@@ -1,12 +1,12 @@
 //! A resource's spec and status as YAML, without credentials.
 
 use anyhow::{Result, anyhow};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::page::Page;
 use crate::widgets::{card, text_block};
 
-pub(super) async fn render(page: &Page) -> Result<Markup> {
+pub(super) async fn render(page: &Page) -> Result<Html> {
     let mut resource = page.resource().clone();
     page.redactor().await.document(&mut resource);
     let part = |title: &str, field: &str| {

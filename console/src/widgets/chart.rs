@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 pub(crate) struct Line {
     pub name: &'static str,
@@ -22,7 +22,7 @@ pub(crate) struct Chart {
 
 impl Chart {
     /// A card whose legend has the latest values.
-    pub fn draw(&self) -> Markup {
+    pub fn draw(&self) -> Html {
         let points = self.lines.iter().flat_map(|line| &line.points);
         let top = points
             .filter_map(|(_, value)| *value)
@@ -50,7 +50,7 @@ impl Chart {
         }
     }
 
-    fn plot(&self, top: f64) -> Markup {
+    fn plot(&self, top: f64) -> Html {
         html! {
             div.area aria-hidden="true" {
                 div.values { @for value in [top, top / 2.0, 0.0] { span { ((self.format)(value)) } } }

@@ -1,7 +1,7 @@
 //! Numbers, sizes and times as text.
 
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_kind_clients::table::age;
 
 pub(crate) use quorate_operations::status::format::{bytes, count, duration};
@@ -27,7 +27,7 @@ pub(crate) fn latency(seconds: f64) -> String {
 }
 
 /// How long ago a time was, with the exact time as a tooltip.
-pub(crate) fn ago(time: Timestamp) -> Markup {
+pub(crate) fn ago(time: Timestamp) -> Html {
     let exact = format!("{time:.0}");
     html! { time datetime=(exact) title=(exact) { (age(&exact, Timestamp::now())) " ago" } }
 }

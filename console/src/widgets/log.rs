@@ -5,7 +5,7 @@
 
 use std::collections::{HashMap, VecDeque};
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_kind_clients::table::printable;
 
 const CSI: &str = "\x1b[";
@@ -84,7 +84,7 @@ pub(crate) fn log_block(
     log: &str,
     wanted: &str,
     mask: impl FnOnce(&str) -> String,
-) -> Option<Markup> {
+) -> Option<Html> {
     let mut style = Style::default();
     let mut plain = String::new();
     // Lines are found again by their text, because masking may join several.
@@ -113,7 +113,7 @@ pub(crate) fn log_block(
     })
 }
 
-fn draw(spans: &[(Style, &str)]) -> Markup {
+fn draw(spans: &[(Style, &str)]) -> Html {
     html! {
         @for (style, text) in spans {
             // Each state of a progress bar gets a line, so that nothing is hidden.
@@ -130,7 +130,7 @@ mod tests {
     fn shown(log: &str) -> String {
         let block = log_block("Log", log, "", |text| text.replace("secret", "X"))
             .unwrap()
-            .0;
+            .into_string();
         block.split_once('\n').unwrap().1.replace("</pre>", "")
     }
 

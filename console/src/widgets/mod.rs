@@ -5,7 +5,7 @@ pub(crate) mod format;
 pub(crate) mod log;
 mod table;
 
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 pub(crate) use table::{PAGE_SIZE, Paging, Table, pager};
 
@@ -32,27 +32,27 @@ impl Tone {
     }
 }
 
-pub(crate) fn badge(tone: Tone, text: impl Render) -> Markup {
+pub(crate) fn badge(tone: Tone, text: impl ToHtml) -> Html {
     html! { span class={ "badge " (tone.class()) } { (text) } }
 }
 
 /// A box with a heading.
-pub(crate) fn card(title: &str, body: Markup) -> Markup {
+pub(crate) fn card(title: &str, body: Html) -> Html {
     html! { section.card { h2 { (title) } (body) } }
 }
 
 /// Names and their values.
-pub(crate) fn facts<'a>(facts: impl IntoIterator<Item = (&'a str, Markup)>) -> Markup {
+pub(crate) fn facts<'a>(facts: impl IntoIterator<Item = (&'a str, Html)>) -> Html {
     html! { dl.facts { @for (name, value) in facts { dt { (name) } dd { (value) } } } }
 }
 
 /// A row of headline figures.
-pub(crate) fn stats<'a>(stats: impl IntoIterator<Item = (&'a str, Markup)>) -> Markup {
+pub(crate) fn stats<'a>(stats: impl IntoIterator<Item = (&'a str, Html)>) -> Html {
     html! { dl.stats { @for (name, value) in stats { div { dt { (name) } dd { (value) } } } } }
 }
 
 /// A bar that is filled to `ratio`, between 0 and 1, and the same value as text.
-pub(crate) fn meter(ratio: f64, tone: Tone, text: impl Render) -> Markup {
+pub(crate) fn meter(ratio: f64, tone: Tone, text: impl ToHtml) -> Html {
     let ratio = if ratio.is_nan() { 0.0 } else { ratio };
     html! {
         span class={ "meter " (tone.class()) } {
@@ -65,12 +65,12 @@ pub(crate) fn meter(ratio: f64, tone: Tone, text: impl Render) -> Markup {
     }
 }
 
-pub(crate) fn notice(tone: Tone, body: impl Render) -> Markup {
+pub(crate) fn notice(tone: Tone, body: impl ToHtml) -> Html {
     html! { div class={ "notice " (tone.class()) } { (body) } }
 }
 
 /// A message of the operator or the CLI, with its `quoted` parts as code.
-pub(crate) fn message(text: &str) -> Markup {
+pub(crate) fn message(text: &str) -> Html {
     let is_balanced = text.matches('`').count().is_multiple_of(2);
     html! {
         @if is_balanced {
@@ -84,32 +84,32 @@ pub(crate) fn message(text: &str) -> Markup {
 }
 
 /// An error with its causes.
-pub(crate) fn error_box(error: &anyhow::Error) -> Markup {
+pub(crate) fn error_box(error: &anyhow::Error) -> Html {
     html! { div.notice.bad.error { (message(&format!("{error:#}"))) } }
 }
 
 /// The content, or an error box, so that one failed read does not hide the rest of a page.
-pub(crate) fn or_error(content: anyhow::Result<Markup>) -> Markup {
+pub(crate) fn or_error(content: anyhow::Result<Html>) -> Html {
     content.unwrap_or_else(|error| error_box(&error))
 }
 
 /// Stands in for a list without entries.
-pub(crate) fn empty(text: impl Render) -> Markup {
+pub(crate) fn empty(text: impl ToHtml) -> Html {
     html! { p.empty { (text) } }
 }
 
 /// Preformatted text, such as a value or a log. It scrolls, also with the keyboard.
-pub(crate) fn text_block(label: &str, text: &str) -> Markup {
+pub(crate) fn text_block(label: &str, text: &str) -> Html {
     // HTML drops a newline that directly follows `<pre>`.
     html! { pre.block tabindex="0" role="group" aria-label=(label) { "\n" (text) } }
 }
 
 /// A form that loads the same page with its fields as the parameters.
-pub(crate) fn filter_form(button: &str, fields: Markup) -> Markup {
+pub(crate) fn filter_form(button: &str, fields: Html) -> Html {
     html! { form.toolbar method="get" { (fields) button { (button) } } }
 }
 
-pub(crate) fn text_field(label: &str, name: &str, value: Option<&str>) -> Markup {
+pub(crate) fn text_field(label: &str, name: &str, value: Option<&str>) -> Html {
     html! {
         label { (label) input type="text" name=(name) value=[value] autocomplete="off" spellcheck="false"; }
     }
@@ -121,7 +121,7 @@ pub(crate) fn select_field<'a>(
     name: &str,
     selected: Option<&str>,
     options: impl IntoIterator<Item = (&'a str, &'a str)>,
-) -> Markup {
+) -> Html {
     html! {
         label {
             (label)
@@ -135,6 +135,6 @@ pub(crate) fn select_field<'a>(
 }
 
 /// Keeps a parameter when a form is submitted.
-pub(crate) fn hidden_field(name: &str, value: &str) -> Markup {
+pub(crate) fn hidden_field(name: &str, value: &str) -> Html {
     html! { input type="hidden" name=(name) value=(value); }
 }

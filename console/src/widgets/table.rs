@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use anyhow::Result;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::format::count;
 use super::{empty, message};
@@ -43,7 +43,7 @@ impl<'a> Table<'a> {
         Self { if_empty, ..self }
     }
 
-    pub fn rows(&self, rows: impl IntoIterator<Item = Markup>) -> Markup {
+    pub fn rows(&self, rows: impl IntoIterator<Item = Html>) -> Html {
         let mut rows = rows.into_iter().peekable();
         if rows.peek().is_none() {
             return empty(message(self.if_empty));
@@ -68,8 +68,8 @@ impl<'a> Table<'a> {
         params: &Params,
         name: &str,
         items: &[T],
-        row: impl FnMut(&T) -> Markup,
-    ) -> Result<Markup> {
+        row: impl FnMut(&T) -> Html,
+    ) -> Result<Html> {
         let paging = Paging::new(params, name, items.len())?;
         Ok(html! {
             (self.rows(items[paging.range()].iter().map(row)))
@@ -105,7 +105,7 @@ impl<'a> Paging<'a> {
     }
 
     /// Nothing if the list fits one page.
-    pub fn links(&self, label: &str) -> Markup {
+    pub fn links(&self, label: &str) -> Html {
         let (Range { start, end }, last) = (self.range(), self.total.div_ceil(PAGE_SIZE));
         let link = |page: usize| {
             let exists = page != self.page && (1..=last).contains(&page);
@@ -128,7 +128,7 @@ impl<'a> Paging<'a> {
 }
 
 /// Links to other pages of a list. One without a target is disabled; without any, there is no pager.
-pub(crate) fn pager(label: &str, summary: &str, links: &[(&str, Option<String>)]) -> Markup {
+pub(crate) fn pager(label: &str, summary: &str, links: &[(&str, Option<String>)]) -> Html {
     html! {
         @if links.iter().any(|(_, target)| target.is_some()) {
             nav.pager aria-label={ "Pages of " (label) } {
@@ -162,7 +162,12 @@ mod tests {
     #[test]
     fn page_links_keep_the_filter() {
         let params = Params::parse("q=a");
-        let links = |total| Paging::new(&params, "p", total).unwrap().links("x").0;
+        let links = |total| {
+            Paging::new(&params, "p", total)
+                .unwrap()
+                .links("x")
+                .into_string()
+        };
         assert_eq!(links(PAGE_SIZE), "");
         assert!(links(PAGE_SIZE + 1).contains("href=\"?q=a&amp;p=2\""));
     }

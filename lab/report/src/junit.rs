@@ -42,6 +42,6 @@ pub(crate) fn render(report: &Report<'_>) -> String {
     };
     format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n{}\n",
-        printable(&suites.0)
+        printable(&suites.into_string())
     )
 }

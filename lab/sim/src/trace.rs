@@ -52,16 +52,13 @@ impl Trace {
 /// A hash of bytes, for [`Trace::event`] and for comparing entries.
 pub fn fingerprint(bytes: &[u8]) -> u64 {
     let mut hash = 0xcbf2_9ce4_8422_2325u64 ^ bytes.len() as u64;
-    let mut chunks = bytes.chunks_exact(8);
-    for chunk in &mut chunks {
-        let number = chunk
-            .iter()
-            .fold(0, |number, byte| number << 8 | u64::from(*byte));
-        hash = (hash ^ number)
+    let (chunks, remainder) = bytes.as_chunks();
+    for chunk in chunks {
+        hash = (hash ^ u64::from_be_bytes(*chunk))
             .wrapping_mul(0x9e37_79b9_7f4a_7c15)
             .rotate_left(29);
     }
-    for byte in chunks.remainder() {
+    for byte in remainder {
         hash = (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
     }
     hash ^ hash >> 32

@@ -23,7 +23,7 @@ pub(crate) fn put_record(records: &mut Vec<u8>, key: &[u8], value: &[u8]) {
 }
 
 pub(crate) fn encode(records: &[u8]) -> Bytes {
-    let content = lz4_flex::compress_prepend_size(records);
+    let content = lz4_flex::block::compress_prepend_size(records);
     let header = [content.len() as u32, crc32fast::hash(&content)].map(u32::to_le_bytes);
     [header.as_flattened(), &content].concat().into()
 }
@@ -46,7 +46,7 @@ pub(crate) fn decode(input: &mut BytesMut) -> Result<Option<Vec<(Bytes, Bytes)>>
     );
     let length = content.try_get_u32_le()? as usize;
     ensure!(length <= MAX_BLOCK_BYTES, "a block has an invalid length");
-    let mut rest = Bytes::from(lz4_flex::decompress(&content, length)?);
+    let mut rest = Bytes::from(lz4_flex::block::decompress(&content, length)?);
     let mut records = Vec::new();
     while !rest.is_empty() {
         records.push(

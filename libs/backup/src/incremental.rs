@@ -52,7 +52,7 @@ impl Backup {
 
     /// The verified contents of a chunk.
     pub fn chunk(&self, name: &str) -> Result<Vec<u8>> {
-        Ok(lz4_flex::decompress_size_prepended(
+        Ok(lz4_flex::block::decompress_size_prepended(
             &self.store.read_chunk(name)?,
         )?)
     }
@@ -142,7 +142,7 @@ impl BackupStore {
     }
 
     fn write_chunk(&self, backup: &str, data: &[u8]) -> Result<String> {
-        let stored = lz4_flex::compress_prepend_size(data);
+        let stored = lz4_flex::block::compress_prepend_size(data);
         let name = chunk_name(backup, &stored);
         self.wait(self.objects.put(&self.chunk_path(&name), stored.into()))?;
         self.read_chunk(&name)

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use rustls::CertificateError::{ExpiredContext, NotValidForNameContext, NotValidYetContext};
 use rustls::Error::InvalidCertificate;
+use rustls::RootCertStore;
 use rustls::client::{WebPkiServerVerifier, verify_server_name};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{ParsedCertificate, VerifierBuilderError, WebPkiClientVerifier};
 use rustls::sign::CertifiedKey;
-use rustls::{RootCertStore, crypto};
 
 /// The last second of the year 9999, after which no certificate can end.
 const NEVER: i64 = 253_402_300_799;
@@ -112,7 +112,7 @@ impl Credentials {
                 detail: error.to_string(),
             })?;
         let trusted = certificates("ca.crt", pem.authority)?;
-        let provider = Arc::new(crypto::ring::default_provider());
+        let provider = Arc::new(crate::crypto_provider());
         let own = CertifiedKey::from_der(chain, key, &provider);
         let own = own.map_err(|error| CredentialsError::Key(error.to_string()))?;
 
@@ -152,8 +152,7 @@ impl Credentials {
 /// The PEM text holds no valid CA.
 pub fn anonymous_client(authority: &[u8]) -> Result<rustls::ClientConfig, CredentialsError> {
     let roots = root_store(&certificates("ca.crt", authority)?)?;
-    let builder =
-        rustls::ClientConfig::builder_with_provider(crypto::ring::default_provider().into());
+    let builder = rustls::ClientConfig::builder_with_provider(crate::crypto_provider().into());
     let builder = builder
         .with_safe_default_protocol_versions()
         .map_err(|error| CredentialsError::Authority(error.to_string()))?;
@@ -166,7 +165,7 @@ fn is_issuer(authority: &[CertificateDer<'static>], chain: &[CertificateDer<'_>]
     else {
         return false;
     };
-    let provider = crypto::ring::default_provider().into();
+    let provider = crate::crypto_provider().into();
     let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider).build();
     verifier.is_ok_and(|verifier| {
         verifier

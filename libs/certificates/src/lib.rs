@@ -5,6 +5,7 @@
 mod allowed_peers;
 mod credentials;
 mod issuer;
+mod provider;
 mod random;
 mod renewal;
 #[cfg(test)]
@@ -14,5 +15,6 @@ mod validate;
 pub use allowed_peers::{AllowedPeers, PeerNotAllowed};
 pub use credentials::{Credentials, CredentialsError, Pem, anonymous_client};
 pub use issuer::{IssueError, SecretData, issue};
+pub use provider::crypto_provider;
 pub use random::random_bytes;
 pub use validate::validate_certificates;

@@ -6,7 +6,7 @@
 /// The system's random source failed.
 pub fn random_bytes() -> Result<[u8; 32], String> {
     let mut bytes = [0; 32];
-    let source = rustls::crypto::ring::default_provider().secure_random;
+    let source = crate::crypto_provider().secure_random;
     source
         .fill(&mut bytes)
         .map_err(|_| "the system's random source failed")?;

@@ -69,7 +69,7 @@ impl Client {
         let tls = match identity {
             Some(identity) => identity.client_config()?,
             None => rustls::ClientConfig::builder_with_provider(
-                rustls::crypto::ring::default_provider().into(),
+                quorate_certificates::crypto_provider().into(),
             )
             .with_safe_default_protocol_versions()?
             .with_root_certificates(rustls::RootCertStore::empty())

@@ -80,7 +80,7 @@ impl ClientCertificate {
     /// If a file is invalid, or the key does not match the certificate.
     pub fn client_config(&self) -> Result<ClientConfig, TlsError> {
         let credentials = Credentials::read(self.pem())?;
-        let provider = rustls::crypto::ring::default_provider();
+        let provider = quorate_certificates::crypto_provider();
         Ok(ClientConfig::builder_with_provider(provider.into())
             .with_safe_default_protocol_versions()?
             .with_webpki_verifier(credentials.servers)

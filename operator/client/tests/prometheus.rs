@@ -41,7 +41,7 @@ fn certificate() -> rcgen::CertifiedKey<rcgen::KeyPair> {
 async fn serve() -> (Prometheus, TempDir) {
     let signed = certificate();
     let key = PrivateKeyDer::try_from(signed.signing_key.serialize_der()).unwrap();
-    let provider = rustls::crypto::ring::default_provider();
+    let provider = quorate_certificates::crypto_provider();
     let config = rustls::ServerConfig::builder_with_provider(provider.into())
         .with_safe_default_protocol_versions()
         .unwrap()

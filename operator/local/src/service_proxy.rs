@@ -109,7 +109,7 @@ fn assign_address(node: &Node, key: &ObjectKey) -> anyhow::Result<Ipv4Addr> {
 
 async fn serve(listener: TcpListener, node: Arc<Node>, service: ObjectKey) {
     let mut connections = JoinSet::new();
-    for turn in 0.. {
+    for turn in 0..=usize::MAX {
         match listener.accept().await {
             Ok((client, _)) => {
                 connections.spawn(relay(client, Arc::clone(&node), service.clone(), turn));

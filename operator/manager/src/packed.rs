@@ -84,11 +84,13 @@ impl Packed {
 fn compress(value: &impl Serialize) -> Box<[u8]> {
     let json = serde_json::to_vec(value).expect("a value read from JSON can be written as JSON");
     // Copied, because the compressor's buffer has the size of its input.
-    lz4_flex::compress_prepend_size(&json).as_slice().into()
+    lz4_flex::block::compress_prepend_size(&json)
+        .as_slice()
+        .into()
 }
 
 fn decompress<T: DeserializeOwned>(compressed: &[u8]) -> T {
-    let json = lz4_flex::decompress_size_prepended(compressed).expect("`compress` wrote it");
+    let json = lz4_flex::block::decompress_size_prepended(compressed).expect("`compress` wrote it");
     serde_json::from_slice(&json).expect("a value can be read from its own JSON")
 }
 

@@ -271,7 +271,7 @@ impl Module {
         }
         hash.update(self.compile_flags());
         hash.update(link_flags());
-        hash.update(tool::run("go", &["version"]).context("please install Go 1.26")?);
+        hash.update(tool::run("go", &["version"]).context("please install Go 1.27")?);
         Ok(self.cache_folder(cluster_paths, hash))
     }
 
@@ -318,7 +318,7 @@ impl Module {
             .arg(package)
             .stderr(Stdio::piped())
             .spawn()
-            .context("cannot run go: please install Go 1.26")?;
+            .context("cannot run go: please install Go 1.27")?;
         let mut other = String::new();
         for line in BufReader::new(go.stderr.take().context("no output pipe")?).lines() {
             let line = line?;

@@ -7,7 +7,7 @@ from values import NUMBERS, TEXTS, mutate_bytes
 
 IDS = [f"{a}-{b}" for a in (0, 2**63, 2**64 - 1) for b in (0, 2**64 - 1, "*")] + ["-", "+", "$", ">", "(", "(0", "[", "#1", "i64", "u63"]
 # These name other servers, or lock the test out.
-SKIPPED = re.compile(rb"migrate|replicaof|slaveof|failover|shutdown|debug|acl|p?sync|monitor|client (pause|reply)|config set", re.I)
+SKIPPED = re.compile(rb"migrate|replicaof|slaveof|failover|shutdown|debug|acl|p?sync|monitor|client (pause|reply)|config set", re.IGNORECASE)
 THROTTLE = [b"cl.throttle", b"key", b"15", b"30", b"60", b"1"]
 
 

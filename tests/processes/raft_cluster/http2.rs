@@ -26,7 +26,7 @@ fn h2spec_passes_except_for_known_failures() -> Result<()> {
         .args(["run", H2SPEC, "--host", host, "--port", port])
         .args(["--path", "/kv/h2spec"])
         .output()
-        .context("please install Go 1.26")?;
+        .context("please install Go 1.27")?;
     let stdout = String::from_utf8_lossy(&output.stdout);
     println!("{stdout}");
     ensure!(

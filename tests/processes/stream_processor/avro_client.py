@@ -3,7 +3,7 @@
 import json
 import random
 import sys
-from datetime import date, datetime, time, timedelta, timezone
+from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 
 from confluent_kafka import Consumer, Producer, TopicPartition
@@ -12,7 +12,7 @@ from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerialize
 from confluent_kafka.serialization import MessageField, SerializationContext
 
 BROKERS = {"bootstrap.servers": f"{sys.argv[1]}:9092"}
-EPOCH = datetime.fromtimestamp(0, timezone.utc)
+EPOCH = datetime.fromtimestamp(0, UTC)
 registry = SchemaRegistryClient({"url": f"http://{sys.argv[1]}:7070"})
 rng = random.Random(1)
 

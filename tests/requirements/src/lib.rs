@@ -46,8 +46,8 @@ pub const NAMESPACES: Requirement = Requirement {
     check: "PATH=$PATH:/usr/sbin unshare --net sh -c 'ip link && nft list ruleset'",
 };
 pub const PIP: Requirement = Requirement {
-    what: "Python 3.11 or later with pip (package python3-pip)",
-    check: "python3 -c 'import pip, sys; assert sys.version_info >= (3, 11)'",
+    what: "Python 3.15 or later with pip",
+    check: "python3 -c 'import pip, sys; assert sys.version_info >= (3, 15)'",
 };
 pub const PROMETHEUS: Requirement = Requirement {
     what: "Prometheus (package prometheus; `make test` fetches it)",

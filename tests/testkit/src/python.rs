@@ -5,11 +5,12 @@ use std::process::Command;
 use anyhow::{Context, Result};
 
 use crate::command::output;
+use crate::tools;
 
 /// Runs `$@` once with the cache folder `$0` as its last argument, and prints that folder. Another
 /// test may be doing the same.
 const INSTALL: &str = r#"set -e
-folder="${XDG_CACHE_HOME:-$HOME/.cache}/quorate/tools/$0"
+folder=$0
 if [ ! -d "$folder" ]; then
   mkdir -p "${folder%/*}"
   new=$(mktemp -d "$folder.XXXXXX")
@@ -34,7 +35,8 @@ pub(crate) fn conda_prefix(name: &str, packages: &[&str]) -> Result<String> {
 fn install(name: &str, installer: &str, packages: &[&str], folder_flag: &str) -> Result<String> {
     let mut command = Command::new("sh");
     command
-        .args(["-c", INSTALL, name])
+        .args(["-c", INSTALL])
+        .arg(tools::folder()?.join(name))
         .args(installer.split(' '));
     output(command.args(packages).arg(folder_flag))
         .with_context(|| format!("cannot install {name}"))

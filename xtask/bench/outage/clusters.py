@@ -7,7 +7,7 @@ import socket
 import subprocess
 import time
 from abc import ABC, abstractmethod
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
 from typing import Any
@@ -42,7 +42,7 @@ KINDS: dict[str, tuple[dict[str, Any], str]] = {
 
 class Cluster(ABC):
     name: str
-    hosts: list[str]
+    hosts: Sequence[str]
 
     def __init__(self, protocol: Protocol, folder: Path) -> None:
         self.protocol = protocol
@@ -139,7 +139,7 @@ class Quorate(Cluster):
         }
 
     def _run(self, *arguments: str) -> str:
-        result = subprocess.run([*self._cli, *arguments], capture_output=True, text=True)
+        result = subprocess.run([*self._cli, *arguments], capture_output=True, text=True, check=False)
         assert result.returncode == 0, result.stderr
         return result.stdout
 
@@ -185,7 +185,7 @@ class Peer(Cluster):
 
 class EtcdPeer(Peer):
     name = "etcd"
-    hosts = ["127.0.77.21", "127.0.77.22", "127.0.77.23"]
+    hosts = ("127.0.77.21", "127.0.77.22", "127.0.77.23")
     port = 2379
 
     def start_member(self, host: str) -> None:
@@ -203,7 +203,7 @@ class ValkeyPeer(Peer):
     """A primary and two replicas. Their three Sentinels are never stopped."""
 
     name = "Valkey"
-    hosts = ["127.0.79.21", "127.0.79.22", "127.0.79.23"]
+    hosts = ("127.0.79.21", "127.0.79.22", "127.0.79.23")
     port = 6379
 
     def start(self) -> None:
@@ -261,7 +261,7 @@ class KafkaPeer(Peer):
     """Brokers that are also controllers, as CommitLog's are. `program` is the folder of jars."""
 
     name = "Kafka"
-    hosts = ["127.0.78.21", "127.0.78.22", "127.0.78.23"]
+    hosts = ("127.0.78.21", "127.0.78.22", "127.0.78.23")
     port = 9092
 
     def start(self) -> None:

@@ -42,7 +42,7 @@ class Writer(threading.Thread):
             try:
                 self.write()
                 self.acknowledged.append(time.monotonic())
-            except Exception as error:
+            except Exception as error:  # noqa: BLE001 - every failure of the client is counted
                 why = re.sub(r"[\d.]+:\d+", "ADDRESS", f"{type(error).__name__}: {error}")
                 self.failures.append((time.monotonic(), why))
 

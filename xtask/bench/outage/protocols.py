@@ -7,10 +7,10 @@ import struct
 import subprocess
 import time
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, closing, contextmanager
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import confluent_kafka
 import redis
@@ -25,12 +25,11 @@ SENTINEL_PORT = 26379
 MASTER_NAME = "mymaster"
 TOPIC = "outage"
 
-T = TypeVar("T")
 # Sends one write, and raises an exception if the client reports a failure.
 Write = Callable[[], object]
 
 
-def eventually(attempt: Callable[[], T]) -> T:
+def eventually[T](attempt: Callable[[], T]) -> T:
     """Repeats `attempt` until it raises no exception."""
     deadline = time.monotonic() + DEADLINE
     while True:
@@ -46,14 +45,14 @@ class Protocol(ABC):
     client: str
 
     @abstractmethod
-    def connect(self, hosts: list[str], number: int) -> AbstractContextManager[Write]:
+    def connect(self, hosts: Sequence[str], number: int) -> AbstractContextManager[Write]:
         """A client with default settings, for the writer with this number."""
 
     @abstractmethod
-    def leader(self, hosts: list[str]) -> str:
+    def leader(self, hosts: Sequence[str]) -> str:
         """The host of the leader. Raises an exception unless every member is up and in sync."""
 
-    def prepare(self, hosts: list[str]) -> None:
+    def prepare(self, hosts: Sequence[str]) -> None:
         """Raises an exception until the cluster is ready for the next outage."""
         self.leader(hosts)
 
@@ -65,7 +64,7 @@ class Etcd(Protocol):
         self._program = program
 
     @contextmanager
-    def connect(self, hosts: list[str], number: int) -> Iterator[Write]:
+    def connect(self, hosts: Sequence[str], number: int) -> Iterator[Write]:
         command = [str(self._program), f"key-{number}", *(f"{host}:2379" for host in hosts)]
         pipe = subprocess.PIPE
         process = subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=subprocess.DEVNULL)
@@ -83,7 +82,7 @@ class Etcd(Protocol):
             process.kill()
             process.wait()
 
-    def leader(self, hosts: list[str]) -> str:
+    def leader(self, hosts: Sequence[str]) -> str:
         leaders = []
         for host in hosts:
             # A linearizable read succeeds once the member has caught up.
@@ -107,12 +106,12 @@ class Sentinel(Protocol):
     client = f"redis-py {redis.__version__}, whose Sentinel connections do not retry"
 
     @contextmanager
-    def connect(self, hosts: list[str], number: int) -> Iterator[Write]:
+    def connect(self, hosts: Sequence[str], number: int) -> Iterator[Write]:
         sentinels = redis.Sentinel([(host, SENTINEL_PORT) for host in hosts])
         with sentinels, sentinels.master_for(MASTER_NAME) as primary:
             yield lambda: primary.set(f"key-{number}", "value")
 
-    def leader(self, hosts: list[str]) -> str:
+    def leader(self, hosts: Sequence[str]) -> str:
         primaries = set()
         for host in hosts:
             with self.probe(host, SENTINEL_PORT) as sentinel:
@@ -134,7 +133,7 @@ class Kafka(Protocol):
     client = f"librdkafka {confluent_kafka.libversion()[0]}, which retries a record for 300 s"
 
     @contextmanager
-    def connect(self, hosts: list[str], number: int) -> Iterator[Write]:
+    def connect(self, hosts: Sequence[str], number: int) -> Iterator[Write]:
         producer = confluent_kafka.Producer(self._config(hosts) | {"acks": "all"})
 
         def write() -> None:
@@ -151,7 +150,7 @@ class Kafka(Protocol):
         finally:
             producer.purge()
 
-    def leader(self, hosts: list[str]) -> str:
+    def leader(self, hosts: Sequence[str]) -> str:
         """The active controller. It also leads partitions, so its loss is the worst case."""
         for host in hosts:
             metadata = self.admin([host]).list_topics(timeout=PROBE_TIMEOUT)
@@ -159,7 +158,7 @@ class Kafka(Protocol):
             assert in_sync == [3] * WRITERS, in_sync
         return str(metadata.brokers[self._controller_id(hosts[0])].host)
 
-    def prepare(self, hosts: list[str]) -> None:
+    def prepare(self, hosts: Sequence[str]) -> None:
         admin = self.admin(hosts)
         topics = admin.list_topics(timeout=PROBE_TIMEOUT).topics
         if TOPIC not in topics:
@@ -172,11 +171,11 @@ class Kafka(Protocol):
             raise RuntimeError("the preferred replicas do not lead yet")
 
     @classmethod
-    def admin(cls, hosts: list[str]) -> Any:
+    def admin(cls, hosts: Sequence[str]) -> Any:
         return AdminClient(cls._config(hosts))
 
     @staticmethod
-    def _config(hosts: list[str]) -> dict[str, Any]:
+    def _config(hosts: Sequence[str]) -> dict[str, Any]:
         return {"bootstrap.servers": ",".join(f"{host}:9092" for host in hosts), "log_level": 0}
 
     @staticmethod

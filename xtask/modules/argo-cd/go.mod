@@ -2,7 +2,7 @@
 // 3.2.12 does not compile: it calls settings.ValidateExternalURL, which it lacks.
 module quorate.dev/xtask/argo-cd
 
-go 1.26.1
+go 1.27.0
 
 require (
 	github.com/argoproj/argo-cd/v3 v3.2.11

@@ -1,7 +1,7 @@
 // The controller of Argo Rollouts that runs the operator's AnalysisRuns in tests.
 module quorate.dev/xtask/argo-rollouts
 
-go 1.26.1
+go 1.27.0
 
 tool github.com/argoproj/argo-rollouts/cmd/rollouts-controller
 

@@ -1,7 +1,7 @@
 // The Chaos Mesh that runs the experiments of chaos-mesh/ in tests.
 module quorate.dev/xtask/chaos-mesh
 
-go 1.26.0
+go 1.27.0
 
 tool github.com/chaos-mesh/chaos-mesh/cmd/chaos-controller-manager
 

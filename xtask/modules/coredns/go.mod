@@ -1,7 +1,7 @@
 // The CoreDNS of `cargo xtask cluster`.
 module quorate.dev/xtask/coredns
 
-go 1.26.0
+go 1.27.0
 
 require github.com/coredns/coredns v1.15.0
 

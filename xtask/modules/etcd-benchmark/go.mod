@@ -1,7 +1,7 @@
 // etcd's load generator, for `cargo xtask bench raft-cluster`.
 module quorate.dev/xtask/etcd-benchmark
 
-go 1.26.0
+go 1.27.0
 
 tool go.etcd.io/etcd/v3/tools/benchmark
 

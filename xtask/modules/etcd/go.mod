@@ -1,7 +1,7 @@
 // The etcd of `cargo xtask cluster`.
 module quorate.dev/xtask/etcd
 
-go 1.26.0
+go 1.27.0
 
 tool go.etcd.io/etcd/server/v3
 

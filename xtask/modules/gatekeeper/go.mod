@@ -1,7 +1,7 @@
 // Gatekeeper's controller, and its CLI, which evaluates the chart's constraints in tests.
 module quorate.dev/xtask/gatekeeper
 
-go 1.26.1
+go 1.27.0
 
 tool (
 	github.com/open-policy-agent/gatekeeper/v3

@@ -1,7 +1,7 @@
 // The helm that installs Quorate's charts in tests.
 module quorate.dev/xtask/helm
 
-go 1.26.0
+go 1.27.0
 
 tool helm.sh/helm/v3/cmd/helm
 

@@ -1,7 +1,7 @@
 // The Kubernetes of `cargo xtask cluster`. Its staging modules carry their own versions, one per release.
 module quorate.dev/xtask/kubernetes
 
-go 1.26.0
+go 1.27.0
 
 tool (
 	k8s.io/kubernetes/cmd/kube-apiserver

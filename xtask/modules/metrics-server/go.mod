@@ -1,7 +1,7 @@
 // The metrics-server that the autoscaling tests use.
 module quorate.dev/xtask/metrics-server
 
-go 1.26.1
+go 1.27.0
 
 tool sigs.k8s.io/metrics-server/cmd/metrics-server
 

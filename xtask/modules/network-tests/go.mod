@@ -1,7 +1,7 @@
 // The suites that test the pod network: cyclonus, and Kubernetes' own Service tests.
 module quorate.dev/xtask/network-tests
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/mattfenwick/cyclonus v0.5.6

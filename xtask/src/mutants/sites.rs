@@ -176,8 +176,9 @@ impl<'a> Visit<'a> for Finder<'_> {
     }
 
     fn visit_arm(&mut self, arm: &'a syn::Arm) {
-        if let Some((_, guard)) = &arm.guard {
-            self.condition(guard);
+        if let syn::Pat::Guard(pattern) = &arm.pat {
+            self.condition(&pattern.guard);
+            self.visit_expr(&pattern.guard);
         }
         visit::visit_arm(self, arm);
     }
@@ -203,7 +204,7 @@ mod tests {
             fn f(a: u64, v: &mut Vec<u64>) -> bool {
                 if let Some(x) = v.pop() && x > a { v.push(x - 1); }
                 if !planted!(Bug) { g(a); }
-                !v.is_empty()
+                match a { b if b == 0 => true, _ => !v.is_empty() }
             }
             #[cfg(test)]
             mod tests { fn g() -> bool { 1 == 2 } }
@@ -220,6 +221,9 @@ mod tests {
                 ("v.push(x - 1);", None),
                 ("x - 1", Some("x + 0")),
                 ("g(a);", None),
+                ("b == 0", Some("true")),
+                ("b == 0", Some("false")),
+                ("b == 0", Some("(b) != (0)")),
                 ("!v.is_empty()", Some("v.is_empty()")),
             ]
         );

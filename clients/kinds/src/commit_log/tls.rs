@@ -8,8 +8,8 @@ mod tests {
     use std::net::{TcpListener, TcpStream};
 
     use anyhow::Result;
+    use quorate_certificates::crypto_provider;
     use quorate_testkit::certificates;
-    use rustls::crypto::ring::default_provider;
     use rustls::pki_types::pem::PemObject;
     use rustls::pki_types::{CertificateDer, PrivateKeyDer};
     use rustls::{ServerConfig, ServerConnection, StreamOwned};
@@ -22,7 +22,7 @@ mod tests {
         let chain = CertificateDer::pem_slice_iter(part("tls.crt"));
         let chain = chain.collect::<Result<Vec<_>, _>>()?;
         let key = PrivateKeyDer::from_pem_slice(part("tls.key"))?;
-        let config = ServerConfig::builder_with_provider(default_provider().into())
+        let config = ServerConfig::builder_with_provider(crypto_provider().into())
             .with_safe_default_protocol_versions()?
             .with_no_client_auth()
             .with_single_cert(chain, key)?;

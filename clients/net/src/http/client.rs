@@ -31,7 +31,7 @@ impl Client {
         let config = match trust {
             Some((authorities, _)) => quorate_certificates::anonymous_client(authorities)?,
             None => ClientConfig::builder_with_provider(Arc::new(
-                rustls::crypto::ring::default_provider(),
+                quorate_certificates::crypto_provider(),
             ))
             .with_safe_default_protocol_versions()?
             .with_root_certificates(RootCertStore::empty())

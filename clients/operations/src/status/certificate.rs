@@ -62,8 +62,8 @@ fn not_after(pem: &[u8]) -> Result<Timestamp> {
     let certificate =
         x509_cert::Certificate::from_der(&der).map_err(|error| anyhow!("tls.crt: {error}"))?;
     let end = certificate
-        .tbs_certificate
-        .validity
+        .tbs_certificate()
+        .validity()
         .not_after
         .to_unix_duration();
     // RFC 5280's "no expiry" is a day beyond the range of `Timestamp`.

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use anyhow::Result;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Deserialize;
 
 use crate::kinds::shared::data::{Base64, expandable};
@@ -31,7 +31,7 @@ impl HotKey {
     }
 }
 
-pub(super) async fn render(page: &Page) -> Result<Markup> {
+pub(super) async fn render(page: &Page) -> Result<Html> {
     let path = format!("/hot-keys?count={PAGE_SIZE}");
     let replies = Replies::<HotKeys>::read(page, async |it| super::get(page, it, &path).await);
     let replies = replies.await?;

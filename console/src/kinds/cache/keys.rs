@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_resource_client::Member;
 
 use super::keyspace::{KeyInfo, Keyspace, primaries};
@@ -33,7 +33,7 @@ struct KeyPage {
     next: Option<(String, u64)>,
 }
 
-pub(super) async fn render(page: &Page) -> Result<Markup> {
+pub(super) async fn render(page: &Page) -> Result<Html> {
     page.refresh_every(Duration::from_secs(5));
     let primaries = primaries(page).await;
     ensure!(
@@ -57,7 +57,7 @@ pub(super) async fn render(page: &Page) -> Result<Markup> {
     Ok(html! { (members::warning(page.statuses().await)) (content) })
 }
 
-fn form(page: &Page) -> Markup {
+fn form(page: &Page) -> Html {
     let params = &page.params;
     let types = [("", "All")].into_iter().chain(TYPES.map(|it| (it, it)));
     let databases = Vec::from_iter((0..DATABASES).map(|it| it.to_string()));
@@ -75,7 +75,7 @@ fn ttl(info: &KeyInfo) -> String {
     info.ttl.map_or("No expiry".into(), duration)
 }
 
-async fn list(page: &Page, primaries: &[Member]) -> Result<Markup> {
+async fn list(page: &Page, primaries: &[Member]) -> Result<Html> {
     let params = &page.params;
     let pattern = params.get("match").unwrap_or("*");
     let KeyPage { mut keys, next } = if pattern.contains(['*', '?', '[', '\\']) {
@@ -176,7 +176,7 @@ async fn scan(page: &Page, primaries: &[Member], pattern: &str) -> Result<KeyPag
     Ok(found)
 }
 
-async fn details(page: &Page, mut primaries: Vec<Member>, key: &[u8]) -> Result<Markup> {
+async fn details(page: &Page, mut primaries: Vec<Member>, key: &[u8]) -> Result<Html> {
     // After a failover or a resharding, another primary has the key.
     primaries.sort_by_key(|it| page.params.get("owner") != Some(it.name.as_str()));
     for member in &primaries {

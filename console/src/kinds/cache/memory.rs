@@ -1,7 +1,7 @@
 //! The memory use and hit ratio of each member.
 
 use anyhow::Result;
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_operations::status::member_row::MemberRow;
 use quorate_wire::cache::CacheMemberStatus;
 
@@ -15,7 +15,7 @@ use crate::widgets::{Table, Tone, badge, meter};
 /// Evictions are near above this share of the limit.
 const NEARLY_FULL: f64 = 0.9;
 
-pub(super) fn render(page: &Page, rows: &[MemberRow]) -> Result<Markup> {
+pub(super) fn render(page: &Page, rows: &[MemberRow]) -> Result<Html> {
     let table = Table::new("Memory")
         .column("Member")
         .column("Role")
@@ -44,7 +44,7 @@ pub(super) fn render(page: &Page, rows: &[MemberRow]) -> Result<Markup> {
     })
 }
 
-fn usage(status: &CacheMemberStatus) -> Markup {
+fn usage(status: &CacheMemberStatus) -> Html {
     let ratio = status.used_bytes as f64 / status.budget_bytes as f64;
     let tone = if ratio > NEARLY_FULL {
         Tone::Warn

@@ -8,7 +8,7 @@ mod slots;
 mod value;
 
 use anyhow::Result;
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_kind_clients::cache::credentials;
 use quorate_resource_client::Member;
 use serde::de::DeserializeOwned;
@@ -40,7 +40,7 @@ pub(super) const VIEW: View = View {
     actions: &[],
 };
 
-async fn slots_and_memory(page: &Page) -> Result<Markup> {
+async fn slots_and_memory(page: &Page) -> Result<Html> {
     let rows = page.statuses().await;
     Ok(html! {
         (members::warning(rows))

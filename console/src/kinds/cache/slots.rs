@@ -1,7 +1,7 @@
 //! The cluster map: which shard owns which hash slots, and its primary and replicas.
 
 use anyhow::Result;
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_operations::status::member_row::{Lag, MemberRow};
 use serde::Deserialize;
 
@@ -38,7 +38,7 @@ struct ShardMember {
     in_sync: bool,
 }
 
-pub(super) async fn render(page: &Page, rows: &[MemberRow]) -> Result<Markup> {
+pub(super) async fn render(page: &Page, rows: &[MemberRow]) -> Result<Html> {
     if is_standalone(page) {
         let text =
             "A standalone Cache has no slots. With mode: Cluster, shards divide 16,384 slots.";
@@ -74,7 +74,7 @@ fn colour(shard: usize) -> String {
     format!("series-{}", shard % COLOURS)
 }
 
-fn strip(shards: &[Shard]) -> Markup {
+fn strip(shards: &[Shard]) -> Html {
     html! {
         svg.diagram.slots viewBox={ "0 0 " (SLOTS) " 1" } preserveAspectRatio="none"
             role="img" aria-label="The slots of each shard, as in the table below" {
@@ -89,7 +89,7 @@ fn strip(shards: &[Shard]) -> Markup {
     }
 }
 
-fn shard_row(index: usize, shard: &Shard, rows: &[MemberRow]) -> Markup {
+fn shard_row(index: usize, shard: &Shard, rows: &[MemberRow]) -> Html {
     let slots: u32 = shard
         .slots
         .iter()

@@ -1,7 +1,7 @@
 //! The value of one key, by its type. The parameter `at` selects a page of a collection.
 
 use anyhow::{Context, Result, bail};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::keyspace::{KeyInfo, Keyspace, strings};
 use crate::kinds::shared::data::{MAX_BLOCK_BYTES, block, expandable};
@@ -9,7 +9,7 @@ use crate::params::Params;
 use crate::widgets::format::{bytes, count};
 use crate::widgets::{PAGE_SIZE, Paging, Table, pager};
 
-pub async fn render(params: &Params, keyspace: &mut Keyspace, info: &KeyInfo) -> Result<Markup> {
+pub async fn render(params: &Params, keyspace: &mut Keyspace, info: &KeyInfo) -> Result<Html> {
     let mut value = ValueReader {
         params,
         keyspace,
@@ -50,7 +50,7 @@ impl ValueReader<'_> {
     }
 
     /// `GET` would transfer a value of any size, and could call the origin.
-    async fn string(&mut self) -> Result<Markup> {
+    async fn string(&mut self) -> Result<Html> {
         let length = self.length("STRLEN").await?;
         let last = (MAX_BLOCK_BYTES - 1).to_string();
         let start = self
@@ -67,7 +67,7 @@ impl ValueReader<'_> {
     }
 
     /// A page of a collection without an order.
-    async fn scanned(&mut self, name: &str, columns: &[&str]) -> Result<Markup> {
+    async fn scanned(&mut self, name: &str, columns: &[&str]) -> Result<Html> {
         let limit = PAGE_SIZE.to_string();
         let arguments = [self.params.get("at").unwrap_or("0"), "COUNT", &limit];
         let (next, found) = self
@@ -85,7 +85,7 @@ impl ValueReader<'_> {
         range_command: &str,
         options: &[&str],
         columns: &[&str],
-    ) -> Result<(usize, Markup)> {
+    ) -> Result<(usize, Html)> {
         let length = self.length(length_command).await?;
         let paging = Paging::new(self.params, "at", length)?;
         let start = paging.range().start;
@@ -103,7 +103,7 @@ impl ValueReader<'_> {
     }
 
     /// A page of entries, newest first.
-    async fn stream(&mut self) -> Result<Markup> {
+    async fn stream(&mut self) -> Result<Html> {
         // The extra entry starts the next page.
         let limit = (PAGE_SIZE + 1).to_string();
         let arguments = [self.params.get("at").unwrap_or("+"), "-", "COUNT", &limit];
@@ -135,7 +135,7 @@ impl ValueReader<'_> {
         Ok(html! { (table.rows(rows)) (self.links(next)) })
     }
 
-    fn links(&self, next: Option<&str>) -> Markup {
+    fn links(&self, next: Option<&str>) -> Html {
         let link = |at: &str| self.params.link_with(&[("at", at)]);
         let first = self.params.get("at").map(|_| link(""));
         pager(
@@ -155,7 +155,7 @@ fn command<'a>(name: &'a str, key: &'a [u8], arguments: &[&'a str]) -> Vec<&'a [
 }
 
 /// `cells` has the rows one after the other.
-fn table(columns: &[&str], cells: &[Vec<u8>]) -> Markup {
+fn table(columns: &[&str], cells: &[Vec<u8>]) -> Html {
     let table = columns
         .iter()
         .copied()

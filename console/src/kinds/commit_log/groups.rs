@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use futures::{StreamExt, stream};
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_net_client::http::escape;
 use quorate_resource_client::Member;
 use serde::Deserialize;
@@ -66,7 +66,7 @@ impl Group {
         }
     }
 
-    fn state_badge(&self) -> Markup {
+    fn state_badge(&self) -> Html {
         let tone = match self.state.as_str() {
             "Stable" => Tone::Good,
             "Empty" | "Dead" => Tone::Neutral,
@@ -76,7 +76,7 @@ impl Group {
     }
 }
 
-pub(super) async fn render(page: &Page) -> Result<Markup> {
+pub(super) async fn render(page: &Page) -> Result<Html> {
     page.refresh_every(Duration::from_secs(2));
     // Each broker lists the groups that it coordinates.
     let lists = Replies::<Groups>::read(page, async |it| api::get(page, Some(it), "/groups").await);
@@ -139,7 +139,7 @@ async fn complete_offsets(page: &Page, groups: &mut [Group]) {
         .await;
 }
 
-async fn list(page: &Page, mut coordinators: Vec<(&str, &Member)>) -> Result<Markup> {
+async fn list(page: &Page, mut coordinators: Vec<(&str, &Member)>) -> Result<Html> {
     let filter = page.params.get("name");
     coordinators.retain(|(name, _)| filter.is_none_or(|part| name.contains(part)));
     let paging = Paging::new(&page.params, "page", coordinators.len())?;
@@ -173,7 +173,7 @@ async fn list(page: &Page, mut coordinators: Vec<(&str, &Member)>) -> Result<Mar
     Ok(card("Consumer groups", content))
 }
 
-fn details(page: &Page, group: &Group) -> Result<Markup> {
+fn details(page: &Page, group: &Group) -> Result<Html> {
     let highest = group
         .partitions
         .iter()

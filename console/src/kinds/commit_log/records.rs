@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::Result;
 use futures::{StreamExt, stream};
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::api::{self, Topic};
 use super::fetch::{Decoded, MAX_CONCURRENT_READS, PartitionRecords, Record, read_from_leader};
@@ -23,7 +23,7 @@ const MAX_MERGED_PARTITIONS: usize = 16;
 /// A search is too costly to repeat every few seconds.
 const SEARCH_REFRESH_INTERVAL: Duration = Duration::from_secs(3600);
 
-pub(super) async fn render(page: &Page) -> Result<Markup> {
+pub(super) async fn render(page: &Page) -> Result<Html> {
     page.refresh_every(Duration::from_secs(2));
     let params = &page.params;
     let name = match params.get("topic") {
@@ -56,7 +56,7 @@ pub(super) async fn render(page: &Page) -> Result<Markup> {
     Ok(card("Records", content))
 }
 
-async fn search_results(page: &Page, topic: Topic) -> Result<Markup> {
+async fn search_results(page: &Page, topic: Topic) -> Result<Html> {
     page.refresh_every(SEARCH_REFRESH_INTERVAL);
     let found = search::run(page, topic).await?;
     let link = |cursor: &str| page.params.link_with(&[("cursor", cursor)]);
@@ -106,7 +106,7 @@ async fn one_partition(
     topic: &Topic,
     index: usize,
     from: Option<u64>,
-) -> Result<Markup> {
+) -> Result<Html> {
     let found = read(page, topic, index, from, PAGE_SIZE).await?;
     let first = found.page_start(from);
     let link = |offset: i64| page.params.link_with(&[("from", &offset.to_string())]);
@@ -132,7 +132,7 @@ async fn one_partition(
     })
 }
 
-async fn newest(page: &Page, mut topic: Topic) -> Result<Markup> {
+async fn newest(page: &Page, mut topic: Topic) -> Result<Html> {
     let all = 0..topic.partitions.len();
     topic.complete_offsets(page, all.clone()).await;
     let filled: Vec<_> = all
@@ -171,13 +171,13 @@ async fn newest(page: &Page, mut topic: Topic) -> Result<Markup> {
     })
 }
 
-fn unreadable(found: &PartitionRecords) -> Markup {
+fn unreadable(found: &PartitionRecords) -> Html {
     let (records, partition) = (found.unreadable, found.partition);
     let text = format!("{records} records of partition {partition} cannot be decompressed.");
     html! { @if records > 0 { (notice(Tone::Warn, text)) } }
 }
 
-fn table<'a>(records: impl Iterator<Item = (usize, &'a Record)>) -> Markup {
+fn table<'a>(records: impl Iterator<Item = (usize, &'a Record)>) -> Html {
     let table = Table::new("Records")
         .column("Partition")
         .number("Offset")
@@ -208,7 +208,7 @@ fn table<'a>(records: impl Iterator<Item = (usize, &'a Record)>) -> Markup {
     }))
 }
 
-fn payload(label: &str, raw: Option<&Payload>, decoded: Option<&Decoded>) -> Markup {
+fn payload(label: &str, raw: Option<&Payload>, decoded: Option<&Decoded>) -> Html {
     let text = decoded.and_then(|it| it.text.as_deref()).map(str::as_bytes);
     html! {
         @match text.or(raw.map(Payload::bytes)) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Error, Result, bail};
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_kind_clients::commit_log::offset_reset::{
     self, OffsetChange, ResetTarget, TopicSelection,
 };
@@ -49,7 +49,7 @@ fn label(group: &str) -> String {
 }
 
 /// The form that opens the plan.
-pub(super) fn form(page: &Page, group: &str) -> Markup {
+pub(super) fn form(page: &Page, group: &str) -> Html {
     html! {
         form.toolbar action=(page.tab_link("action", &[])) data-dialog {
             (hidden_field("group", group))
@@ -77,7 +77,7 @@ fn target(params: &Params) -> Result<ResetTarget> {
     })
 }
 
-async fn plan(page: &Page) -> Result<Markup> {
+async fn plan(page: &Page) -> Result<Html> {
     let params = &page.params;
     let group = params
         .get("group")

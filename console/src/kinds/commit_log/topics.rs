@@ -1,7 +1,7 @@
 //! The topics, and one topic's partitions with their leaders and ISR.
 
 use anyhow::Result;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::api::{self, Partition, Topic, TopicSummary};
 use crate::kinds::shared::figures::{number_cell, problem_count};
@@ -10,14 +10,14 @@ use crate::params::link;
 use crate::widgets::format::count;
 use crate::widgets::{Paging, Table, Tone, badge, card, facts, filter_form, stats, text_field};
 
-pub(super) async fn render(page: &Page) -> Result<Markup> {
+pub(super) async fn render(page: &Page) -> Result<Html> {
     match page.params.get("topic") {
         Some(name) => partitions(page, name).await,
         None => list(page).await,
     }
 }
 
-async fn list(page: &Page) -> Result<Markup> {
+async fn list(page: &Page) -> Result<Html> {
     let mut topics = api::topics(page).await?;
     let sum = |field: fn(&TopicSummary) -> usize| topics.iter().map(field).sum::<usize>() as u64;
     let summary = stats([
@@ -58,7 +58,7 @@ async fn list(page: &Page) -> Result<Markup> {
     Ok(card("Topics", html! { (summary) (form) (table) }))
 }
 
-async fn partitions(page: &Page, name: &str) -> Result<Markup> {
+async fn partitions(page: &Page, name: &str) -> Result<Html> {
     let mut topic = Topic::read(page, name).await?;
     let has_problem = |it: &Partition| it.leader.is_none() || it.in_sync.len() < it.replicas.len();
     let all = 0..topic.partitions.len();
@@ -114,7 +114,7 @@ async fn partitions(page: &Page, name: &str) -> Result<Markup> {
     Ok(card(&format!("Partitions of {name}"), content))
 }
 
-fn partition_row(index: usize, partition: &Partition, records: String) -> Markup {
+fn partition_row(index: usize, partition: &Partition, records: String) -> Html {
     let list = |brokers: &[i32]| match brokers {
         [] => "None".to_owned(),
         [only] => format!("Broker {only}"),

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Deserialize;
 
 use crate::kinds::shared::data::{Payload, expandable};
@@ -36,7 +36,7 @@ struct Conflict {
     discarded: Vec<Payload>,
 }
 
-pub(super) async fn render(page: &Page) -> Result<Markup> {
+pub(super) async fn render(page: &Page) -> Result<Html> {
     page.refresh_every(Duration::from_secs(2));
     let logs = Replies::<ConflictLog>::read(page, async |member| {
         page.http("client")

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::Result;
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_operations::status::fields::{items, text};
 use quorate_operations::status::member_row::MemberRow;
 use quorate_wire::geo_store::GeoStoreMemberStatus;
@@ -15,7 +15,7 @@ use crate::page::Page;
 use crate::widgets::format::{count, duration};
 use crate::widgets::{Table, Tone, badge, card};
 
-pub(super) async fn render(page: &Page) -> Result<Markup> {
+pub(super) async fn render(page: &Page) -> Result<Html> {
     let rows = page.statuses().await;
     Ok(html! {
         (members::warning(rows))
@@ -29,7 +29,7 @@ fn region_of(row: &MemberRow) -> String {
     row.member().map(|member| member.pool).unwrap_or_default()
 }
 
-fn divergence(page: &Page, rows: &[MemberRow]) -> Markup {
+fn divergence(page: &Page, rows: &[MemberRow]) -> Html {
     let spec = &page.resource()["spec"];
     let names =
         |field: &str| Vec::from_iter(items(&spec[field]).iter().map(|it| text(&it["name"])));
@@ -96,7 +96,7 @@ fn divergence(page: &Page, rows: &[MemberRow]) -> Markup {
     }
 }
 
-fn member_table(page: &Page, rows: &[MemberRow]) -> Result<Markup> {
+fn member_table(page: &Page, rows: &[MemberRow]) -> Result<Html> {
     let table = Table::new("Members")
         .column("Region")
         .column("Member")

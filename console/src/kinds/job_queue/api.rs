@@ -5,7 +5,7 @@ use std::rc::Rc;
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use http::Request;
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_kind_clients::job_queue::token;
 use quorate_net_client::http::escape;
 use quorate_operations::status::fields::{items, text};
@@ -32,7 +32,7 @@ impl<'a> Api<'a> {
     }
 
     /// Says that other tenants are left out, if they are.
-    pub fn scope_notice(&self) -> Markup {
+    pub fn scope_notice(&self) -> Html {
         html! {
             @if let Some(tenant) = &self.login.tenant {
                 (notice(Tone::Info, format!("You cannot read the administrator's token, so this page shows only the tenant {tenant}.")))
@@ -76,7 +76,7 @@ impl<'a> Api<'a> {
 
     /// A page of jobs or workflows, newest first, and the links to other pages. `filters` are the
     /// parameters that the console's page and the API share.
-    pub async fn list(&self, collection: &str, filters: &[&str]) -> Result<(Vec<Value>, Markup)> {
+    pub async fn list(&self, collection: &str, filters: &[&str]) -> Result<(Vec<Value>, Html)> {
         let params = &self.page.params;
         let mut path = format!("{collection}?limit={PAGE_SIZE}");
         for name in filters.iter().chain(&["before"]) {

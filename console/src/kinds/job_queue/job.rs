@@ -1,7 +1,7 @@
 //! One job: why it waits, its attempts and its log.
 
 use anyhow::Result;
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_kind_clients::job_queue::show::cell;
 use quorate_kind_clients::redactor::Redactor;
 use quorate_operations::status::fields::{items, text};
@@ -16,7 +16,7 @@ use crate::widgets::{Table, card, empty, facts, or_error};
 
 const MAX_LOG_BYTES: usize = 64 << 10;
 
-pub async fn render(page: &Page, api: &Api<'_>, id: u64) -> Result<Markup> {
+pub async fn render(page: &Page, api: &Api<'_>, id: u64) -> Result<Html> {
     let job = api.get(&format!("jobs/{id}")).await?;
     let redactor = page.redactor().await;
     let explanation = if waits(&job) {
@@ -51,11 +51,14 @@ pub fn resources(amounts: &Value) -> String {
 }
 
 /// The facts that have a value.
-fn present<'a>(all: impl IntoIterator<Item = (&'a str, Markup)>) -> Markup {
-    facts(all.into_iter().filter(|(_, value)| !value.0.is_empty()))
+fn present<'a>(all: impl IntoIterator<Item = (&'a str, Html)>) -> Html {
+    facts(
+        all.into_iter()
+            .filter(|(_, value)| !value.clone().into_string().is_empty()),
+    )
 }
 
-fn explain(explanation: &Value, redactor: &Redactor) -> Markup {
+fn explain(explanation: &Value, redactor: &Redactor) -> Html {
     let start = explanation["expectedStart"].as_str().unwrap_or("unknown");
     present([
         ("Blocked by", html! { (cell(&explanation["blockedBy"])) }),
@@ -72,7 +75,7 @@ fn explain(explanation: &Value, redactor: &Redactor) -> Markup {
 }
 
 /// The spec's `env` is left out, because it may hold credentials.
-fn details(page: &Page, job: &Value, redactor: &Redactor) -> Markup {
+fn details(page: &Page, job: &Value, redactor: &Redactor) -> Html {
     let field = |value: &Value| html! { (redactor.text(&cell(value))) };
     let workflow = job["workflow"].as_u64().map(|id| id.to_string());
     let mut command = job["spec"]["command"].clone();
@@ -128,7 +131,7 @@ async fn tenant_redactor(page: &Page, tenant: &Value) -> Result<Redactor> {
     Ok(redactor)
 }
 
-async fn log(page: &Page, api: &Api<'_>, job: &Value) -> Result<Markup> {
+async fn log(page: &Page, api: &Api<'_>, job: &Value) -> Result<Html> {
     let id = job["id"].to_string();
     let log = api.bytes(&format!("jobs/{id}/logs")).await?;
     let end = last_lines(&log);
@@ -162,7 +165,7 @@ fn last_lines(log: &[u8]) -> &[u8] {
     line_end.map_or(end, |at| &end[at + 1..])
 }
 
-fn attempts(page: &Page, job: &Value, redactor: &Redactor) -> Result<Markup> {
+fn attempts(page: &Page, job: &Value, redactor: &Redactor) -> Result<Html> {
     let table = Table::new("Attempts")
         .column("Attempt")
         .column("Node")

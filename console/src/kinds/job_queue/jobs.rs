@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use futures::{StreamExt, stream};
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_operations::status::fields::{items, text};
 use serde_json::Value;
 
@@ -22,7 +22,7 @@ const MAX_CONCURRENT_READS: usize = 4;
 /// this, each is explained only on its own page.
 const MAX_PENDING_TO_EXPLAIN: u64 = 2000;
 
-pub(super) async fn render(page: &Page) -> Result<Markup> {
+pub(super) async fn render(page: &Page) -> Result<Html> {
     page.refresh_every(Duration::from_secs(2));
     let api = Api::new(page).await?;
     if let Some(id) = page.params.number::<u64>("job")? {

@@ -1,7 +1,7 @@
 //! Cancels and reruns jobs and workflows.
 
 use anyhow::{Context, Result, ensure};
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_net_client::http::escape;
 use quorate_operations::status::fields::text;
 use serde_json::Value;
@@ -87,7 +87,7 @@ impl Run {
     }
 
     /// Nothing if no action applies.
-    pub fn button(self, page: &Page, document: &Value) -> Markup {
+    pub fn button(self, page: &Page, document: &Value) -> Html {
         let Some(verb) = self.verb(document) else {
             return html! {};
         };
@@ -101,7 +101,7 @@ impl Run {
 }
 
 /// Nothing until the workflow has finished.
-pub fn rerun_from_button(page: &Page, workflow: &Value, task: &str) -> Markup {
+pub fn rerun_from_button(page: &Page, workflow: &Value, task: &str) -> Html {
     let fields = html! {
         (hidden_field("workflow", &workflow["id"].to_string()))
         (hidden_field("from", task))
@@ -138,7 +138,7 @@ fn basis(page: &Page, document: &Value) -> String {
     )
 }
 
-async fn plan(verb: Verb, page: &Page) -> Result<Markup> {
+async fn plan(verb: Verb, page: &Page) -> Result<Html> {
     let params = &page.params;
     let run = Run::of(params);
     let document = Api::new(page).await?.get(&path(params)?).await?;

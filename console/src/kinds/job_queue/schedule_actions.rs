@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result};
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_net_client::http::escape;
 use quorate_operations::status::fields::{items, text};
 use serde_json::Value;
@@ -53,7 +53,7 @@ impl Verb {
     }
 }
 
-pub fn buttons(page: &Page, cron: &Value) -> Markup {
+pub fn buttons(page: &Page, cron: &Value) -> Html {
     let name = text(&cron["name"]);
     let toggle = if cron["spec"]["paused"] == true {
         Verb::Resume
@@ -93,7 +93,7 @@ fn basis(page: &Page, cron: &Value) -> String {
     format!("{} {}", page.resource()["metadata"]["uid"], shown.join(" "))
 }
 
-async fn plan(verb: Verb, page: &Page) -> Result<Markup> {
+async fn plan(verb: Verb, page: &Page) -> Result<Html> {
     let cron = find(&Api::new(page).await?, &page.params).await?;
     let policy = text(&cron["spec"]["concurrencyPolicy"]);
     let effect = match (verb, policy) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::Result;
 use futures::{StreamExt, stream};
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_kind_clients::job_queue::show::skipped_count;
 use quorate_operations::status::fields::{items, text};
 use serde_json::Value;
@@ -19,7 +19,7 @@ use crate::widgets::{Paging, Table, Tone, badge, card, error_box};
 
 const MAX_CONCURRENT_READS: usize = 4;
 
-pub(super) async fn render(page: &Page) -> Result<Markup> {
+pub(super) async fn render(page: &Page) -> Result<Html> {
     page.refresh_every(Duration::from_secs(2));
     let api = Api::new(page).await?;
     let crons = api.get("crons").await?;
@@ -59,7 +59,7 @@ pub(super) async fn render(page: &Page) -> Result<Markup> {
 }
 
 /// The number of skipped times, and the latest of them with its reason.
-fn skipped(skipped: &Value, redact: impl Fn(&str) -> String) -> Markup {
+fn skipped(skipped: &Value, redact: impl Fn(&str) -> String) -> Html {
     html! {
         @if let Some(gap) = items(&skipped["gaps"]).first() {
             (skipped_count(skipped))
@@ -68,7 +68,7 @@ fn skipped(skipped: &Value, redact: impl Fn(&str) -> String) -> Markup {
     }
 }
 
-fn next_run(cron: &Value) -> Markup {
+fn next_run(cron: &Value) -> Html {
     if cron["spec"]["paused"] == true {
         return badge(Tone::Warn, "Paused");
     }
@@ -81,7 +81,7 @@ fn next_run(cron: &Value) -> Markup {
     html! { (next.strftime("%F %T UTC").to_string()) " " span.muted { "in " (duration(left)) } }
 }
 
-async fn last_run(page: &Page, api: &Api<'_>, cron: &Value) -> Markup {
+async fn last_run(page: &Page, api: &Api<'_>, cron: &Value) -> Html {
     let runs = [("lastJob", "job"), ("lastWorkflow", "workflow")].into_iter();
     let runs = runs.filter_map(|(field, noun)| Some((cron[field].as_u64()?, noun)));
     let Some((id, noun)) = runs.max() else {

@@ -1,7 +1,7 @@
 //! The states and times of jobs, tasks and workflows.
 
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_operations::status::fields::text;
 use serde_json::Value;
 
@@ -27,7 +27,7 @@ pub fn tone(document: &Value) -> Tone {
     known.map_or(Tone::Neutral, |(_, tone)| *tone)
 }
 
-pub fn state_badge(document: &Value) -> Markup {
+pub fn state_badge(document: &Value) -> Html {
     if document["stopping"].is_null() {
         badge(tone(document), text(&document["state"]))
     } else {
@@ -41,7 +41,7 @@ pub fn waits(job: &Value) -> bool {
 }
 
 /// Nothing for a time that is absent.
-pub fn time(value: &Value) -> Markup {
+pub fn time(value: &Value) -> Html {
     html! { @if let Ok(time) = text(value).parse() { (ago(time)) } }
 }
 
@@ -66,7 +66,7 @@ pub fn job_counts(document: &Value) -> String {
 }
 
 /// The form fields that select a name, a state and a tenant.
-pub fn filter_fields(page: &Page) -> Markup {
+pub fn filter_fields(page: &Page) -> Html {
     let select = |label, name, values: Vec<&str>| {
         let options = [("", "All")]
             .into_iter()

@@ -1,7 +1,7 @@
 //! What the tenants and their queues hold and ask for, and the nodes that provide it.
 
 use anyhow::Result;
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_operations::status::fields::{items, text};
 use serde_json::Value;
 
@@ -11,7 +11,7 @@ use crate::page::Page;
 use crate::widgets::format::count;
 use crate::widgets::{Table, Tone, badge, card, meter};
 
-pub(super) async fn render(page: &Page) -> Result<Markup> {
+pub(super) async fn render(page: &Page) -> Result<Html> {
     let api = Api::new(page).await?;
     let (tenants, queues, nodes) =
         tokio::try_join!(api.get("tenants"), api.get("queues"), api.get("nodes"))?;
@@ -40,7 +40,7 @@ fn account_columns(table: Table<'_>) -> Table<'_> {
 }
 
 /// `filter` selects the account's jobs.
-fn account_cells(page: &Page, account: &Value, filter: &[(&str, &str)]) -> Markup {
+fn account_cells(page: &Page, account: &Value, filter: &[(&str, &str)]) -> Html {
     let share = account["dominantShare"].as_f64().unwrap_or(0.0);
     let jobs = |field: &str, state| {
         let link = page.tab_link("jobs", &[filter, &[("state", state)]].concat());
@@ -55,7 +55,7 @@ fn account_cells(page: &Page, account: &Value, filter: &[(&str, &str)]) -> Marku
     }
 }
 
-fn tenant_table(page: &Page, tenants: &[Value]) -> Result<Markup> {
+fn tenant_table(page: &Page, tenants: &[Value]) -> Result<Html> {
     let table = account_columns(Table::new("Tenants").column("Tenant"));
     let table = table.column("Quota").column("Limit");
     table.paged(&page.params, "tenants", tenants, |tenant| {
@@ -69,7 +69,7 @@ fn tenant_table(page: &Page, tenants: &[Value]) -> Result<Markup> {
     })
 }
 
-fn queue_table(page: &Page, queues: &[Value]) -> Result<Markup> {
+fn queue_table(page: &Page, queues: &[Value]) -> Result<Html> {
     let table = account_columns(Table::new("Queues").column("Tenant").column("Queue"));
     let table = table.column("Pending demand");
     table.paged(&page.params, "queues", queues, |queue| {
@@ -83,7 +83,7 @@ fn queue_table(page: &Page, queues: &[Value]) -> Result<Markup> {
     })
 }
 
-fn node_table(page: &Page, nodes: &[Value]) -> Result<Markup> {
+fn node_table(page: &Page, nodes: &[Value]) -> Result<Html> {
     let table = Table::new("Nodes")
         .column("Node")
         .column("State")

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::Result;
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_operations::status::fields::{items, text};
 use serde_json::Value;
 
@@ -21,7 +21,7 @@ use crate::widgets::{Paging, Table, card, facts, filter_form, or_error, stats};
 const MAX_DRAWN_TASKS: usize = 200;
 const MAX_NAMED_DEPENDENCIES: usize = 8;
 
-pub(super) async fn render(page: &Page) -> Result<Markup> {
+pub(super) async fn render(page: &Page) -> Result<Html> {
     let api = Api::new(page).await?;
     match page.params.number::<u64>("workflow")? {
         Some(id) => workflow(page, &api, id).await,
@@ -29,7 +29,7 @@ pub(super) async fn render(page: &Page) -> Result<Markup> {
     }
 }
 
-async fn list(page: &Page, api: &Api<'_>) -> Result<Markup> {
+async fn list(page: &Page, api: &Api<'_>) -> Result<Html> {
     let (workflows, pager) = api.list("workflows", &["name", "state", "tenant"]).await?;
     let table = Table::new("Workflows")
         .column("Workflow")
@@ -56,7 +56,7 @@ async fn list(page: &Page, api: &Api<'_>) -> Result<Markup> {
     Ok(html! { (api.scope_notice()) (card("Workflows", content)) })
 }
 
-async fn workflow(page: &Page, api: &Api<'_>, id: u64) -> Result<Markup> {
+async fn workflow(page: &Page, api: &Api<'_>, id: u64) -> Result<Html> {
     let workflow = api.get(&format!("workflows/{id}")).await?;
     let tasks = items(&workflow["tasks"]);
     let paging = Paging::new(&page.params, "page", tasks.len())?;
@@ -98,7 +98,7 @@ async fn workflow(page: &Page, api: &Api<'_>, id: u64) -> Result<Markup> {
     })
 }
 
-async fn parameters(page: &Page, workflow: &Value) -> Markup {
+async fn parameters(page: &Page, workflow: &Value) -> Html {
     let mut parameters = workflow["parameters"].clone();
     page.redactor().await.document(&mut parameters);
     html! {
@@ -141,7 +141,7 @@ fn nodes(page: &Page, tasks: &[Value]) -> Vec<Node> {
     nodes.collect()
 }
 
-async fn task_table(page: &Page, workflow: &Value, tasks: &[Value]) -> Markup {
+async fn task_table(page: &Page, workflow: &Value, tasks: &[Value]) -> Html {
     let redactor = page.redactor().await;
     let table = Table::new("Tasks")
         .column("Task")

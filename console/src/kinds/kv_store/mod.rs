@@ -3,7 +3,7 @@
 mod ranges;
 
 use anyhow::Result;
-use maud::Markup;
+use maud::Html;
 use quorate_net_client::http::escape;
 use quorate_operations::status::fields::{items, text};
 
@@ -31,7 +31,7 @@ pub(super) const VIEW: View = View {
     actions: &[],
 };
 
-async fn keys(page: &Page) -> Result<Markup> {
+async fn keys(page: &Page) -> Result<Html> {
     let selected = page.params.get("table").unwrap_or(DEFAULT_TABLE);
     let listed = items(&page.resource()["spec"]["tables"]).iter();
     let others = listed.map(|table| text(&table["name"]));

@@ -1,7 +1,7 @@
 //! The ranges, and the members that store and lead them.
 
 use anyhow::Result;
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_operations::status::member_row::MemberRow;
 use quorate_wire::kv_store::KvStoreMemberStatus;
 use serde::Deserialize;
@@ -33,7 +33,7 @@ struct Range {
     bytes: Option<u64>,
 }
 
-pub(super) async fn render(page: &Page) -> Result<Markup> {
+pub(super) async fn render(page: &Page) -> Result<Html> {
     let rows = page.statuses().await;
     let members = html! { (placement(rows)) (member_table(page, rows)?) };
     Ok(html! {
@@ -43,7 +43,7 @@ pub(super) async fn render(page: &Page) -> Result<Markup> {
     })
 }
 
-fn placement(rows: &[MemberRow]) -> Markup {
+fn placement(rows: &[MemberRow]) -> Html {
     let mut statuses = rows
         .iter()
         .filter_map(MemberRow::kind_status::<KvStoreMemberStatus>);
@@ -65,7 +65,7 @@ fn placement(rows: &[MemberRow]) -> Markup {
     ])
 }
 
-fn member_table(page: &Page, rows: &[MemberRow]) -> Result<Markup> {
+fn member_table(page: &Page, rows: &[MemberRow]) -> Result<Html> {
     let status = MemberRow::kind_status::<KvStoreMemberStatus>;
     let most = rows.iter().filter_map(status).map(|it| it.ranges).max();
     let share = |ranges: u64, tone| {
@@ -97,7 +97,7 @@ fn member_table(page: &Page, rows: &[MemberRow]) -> Result<Markup> {
     })
 }
 
-async fn ranges(page: &Page, rows: &[MemberRow]) -> Result<Markup> {
+async fn ranges(page: &Page, rows: &[MemberRow]) -> Result<Html> {
     let read = async |offset: usize| {
         let path = format!("/v1/ranges?offset={offset}&limit={PAGE_SIZE}");
         Replies::<RangeList>::read(page, async |member| {
@@ -180,7 +180,7 @@ fn merge(mut lists: Vec<(String, Vec<Range>)>) -> Vec<Range> {
 }
 
 /// A row for each member, and a column for each range in key order.
-fn map(ranges: &[Range], rows: &[MemberRow]) -> Markup {
+fn map(ranges: &[Range], rows: &[MemberRow]) -> Html {
     let longest = rows.iter().map(|row| row.name.len()).max().unwrap_or(0);
     let left = (longest + 1) * MAP_LABEL_CHAR_WIDTH;
     // A few ranges are drawn wider, so that they fill as much room as a whole page.

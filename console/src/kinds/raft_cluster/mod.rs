@@ -3,7 +3,7 @@
 mod replication;
 
 use anyhow::Result;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::shared::key_browser::KeyBrowser;
 use crate::page::Page;
@@ -26,7 +26,7 @@ pub(super) const VIEW: View = View {
     actions: &[],
 };
 
-async fn keys(page: &Page) -> Result<Markup> {
+async fn keys(page: &Page) -> Result<Html> {
     let browser = KeyBrowser {
         query: String::new(),
         weak_consistency: "stale",

@@ -1,7 +1,7 @@
 //! The Raft group: who leads, and how far each member's log has got.
 
 use anyhow::Result;
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_operations::status::member_row::MemberRow;
 use quorate_wire::{GroupStatus, Role, Suffrage};
 
@@ -12,7 +12,7 @@ use crate::page::Page;
 use crate::widgets::format::count;
 use crate::widgets::{Table, Tone, badge, card, stats};
 
-pub(super) async fn render(page: &Page) -> Result<Markup> {
+pub(super) async fn render(page: &Page) -> Result<Html> {
     let rows = page.statuses().await;
     let groups = || rows.iter().filter_map(MemberRow::group);
     let term = groups().map(|group| group.term).max();
@@ -56,7 +56,7 @@ pub(super) async fn render(page: &Page) -> Result<Markup> {
 }
 
 /// How many voters of the newest configuration respond, and how many must.
-fn voters(rows: &[MemberRow]) -> Markup {
+fn voters(rows: &[MemberRow]) -> Html {
     let groups = rows.iter().filter_map(MemberRow::group);
     let Some(group) = groups.max_by_key(|group| (group.term, group.configuration.index)) else {
         return html! { "none" };
@@ -74,7 +74,7 @@ fn voters(rows: &[MemberRow]) -> Markup {
     }
 }
 
-fn logs(rows: &[MemberRow]) -> Markup {
+fn logs(rows: &[MemberRow]) -> Html {
     let table = Table::new("Log positions")
         .column("Member")
         .column("Role")

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use anyhow::Result;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Deserialize;
 
 use crate::kinds::shared::data::preview;
@@ -25,7 +25,7 @@ struct LimitedKey {
     refused: u64,
 }
 
-pub(super) async fn render(page: &Page) -> Result<Markup> {
+pub(super) async fn render(page: &Page) -> Result<Html> {
     let replies = Replies::<LimitedKeys>::read(page, async |member| {
         page.http("client")
             .member(member)

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_operations::status::fields::items;
 use quorate_operations::status::member_row::MemberRow;
 use quorate_wire::rate_limiter::{Condition, Mode, OverridesStatus, RateLimiterMemberStatus, Rule};
@@ -23,7 +23,7 @@ struct Decisions {
     over_limit: u64,
 }
 
-pub(super) async fn render(page: &Page) -> Result<Markup> {
+pub(super) async fn render(page: &Page) -> Result<Html> {
     let rows = page.statuses().await;
     let statuses = rows
         .iter()
@@ -84,7 +84,7 @@ fn decisions<'a>(metrics: impl Iterator<Item = &'a str>) -> BTreeMap<&'a str, De
     by_rule
 }
 
-async fn rule_table(page: &Page, rows: &[MemberRow]) -> Result<Markup> {
+async fn rule_table(page: &Page, rows: &[MemberRow]) -> Result<Html> {
     let rules = items(&page.resource()["spec"]["rules"])
         .iter()
         .map(Rule::deserialize);
@@ -135,7 +135,7 @@ fn condition(condition: &Condition) -> String {
     condition.key.clone() + &String::from_iter(matchers)
 }
 
-fn limit(rule: &Rule) -> Markup {
+fn limit(rule: &Rule) -> Html {
     let Some(limit) = rule.limit.filter(|_| rule.mode != Mode::Unlimited) else {
         return html! { "unlimited" };
     };
@@ -153,7 +153,7 @@ fn limit(rule: &Rule) -> Markup {
     }
 }
 
-fn override_table(page: &Page, overrides: &OverridesStatus) -> Result<Markup> {
+fn override_table(page: &Page, overrides: &OverridesStatus) -> Result<Html> {
     let table = Table::new("Overrides")
         .column("Rule")
         .column("Tenant")

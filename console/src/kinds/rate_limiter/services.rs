@@ -1,7 +1,7 @@
 //! The adaptive concurrency limit of each protected service, and each member's share of it.
 
 use anyhow::Result;
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_operations::status::fields::{items, text};
 use serde::Deserialize;
 use serde_json::Value;
@@ -33,7 +33,7 @@ struct Service {
     coordinator: Option<String>,
 }
 
-pub(super) async fn render(page: &Page) -> Result<Markup> {
+pub(super) async fn render(page: &Page) -> Result<Html> {
     let specs = items(&page.resource()["spec"]["backpressure"]["services"]);
     if specs.is_empty() {
         let text = "No service is protected. Each entry of spec.backpressure.services gets a limit that follows its latency.";
@@ -61,7 +61,7 @@ pub(super) async fn render(page: &Page) -> Result<Markup> {
     Ok(html! { (replies.warning()) @for card in cards { (card) } (paging.links("services")) })
 }
 
-fn service(spec: &Value, views: &[(&str, &Service)]) -> Markup {
+fn service(spec: &Value, views: &[(&str, &Service)]) -> Html {
     // The coordinator sets the limit, and the others hear of it later.
     let coordinator = views
         .iter()

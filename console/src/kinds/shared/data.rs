@@ -1,7 +1,7 @@
 //! Users' keys and values, which are arbitrary bytes, as text.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_kind_clients::kv::printable;
 use serde::Deserialize;
 
@@ -42,7 +42,7 @@ impl Payload {
 }
 
 /// The start of the data on one line. Control characters and invalid UTF-8 are escaped.
-pub fn preview(data: &[u8]) -> Markup {
+pub fn preview(data: &[u8]) -> Html {
     let start = truncate(data, MAX_PREVIEW_BYTES);
     html! {
         @if data.is_empty() {
@@ -54,7 +54,7 @@ pub fn preview(data: &[u8]) -> Markup {
 }
 
 /// The data with its line breaks, in a box that scrolls.
-pub fn block(label: &str, data: &[u8]) -> Markup {
+pub fn block(label: &str, data: &[u8]) -> Html {
     let start = truncate(data, MAX_BLOCK_BYTES);
     let is_readable = |c: char| !c.is_control() || matches!(c, '\n' | '\t');
     let text = match str::from_utf8(start) {
@@ -72,7 +72,7 @@ pub fn block(label: &str, data: &[u8]) -> Markup {
 }
 
 /// A preview that opens to a block if it leaves something out.
-pub fn expandable(label: &str, data: &[u8]) -> Markup {
+pub fn expandable(label: &str, data: &[u8]) -> Html {
     html! {
         @if data.len() > MAX_PREVIEW_BYTES {
             details { summary { (preview(data)) } (block(label, data)) }
@@ -96,13 +96,18 @@ mod tests {
     #[test]
     fn markup_and_binary_data_stay_text() {
         for shown in [preview(b"<b>\0\xff"), block("Value", b"<b>\0\xff")] {
-            assert!(shown.0.contains(r"&lt;b&gt;\u{0}\xff"), "{}", shown.0);
+            let shown = shown.into_string();
+            assert!(shown.contains(r"&lt;b&gt;\u{0}\xff"), "{shown}");
         }
     }
 
     #[test]
     fn a_preview_ends_between_characters() {
         let text = "a".to_owned() + &"é".repeat(MAX_PREVIEW_BYTES);
-        assert!(preview(text.as_bytes()).0.ends_with("é…</span>"));
+        assert!(
+            preview(text.as_bytes())
+                .into_string()
+                .ends_with("é…</span>")
+        );
     }
 }

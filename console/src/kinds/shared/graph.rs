@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::widgets::Tone;
 
@@ -148,7 +148,7 @@ fn shorten(text: &str) -> String {
 }
 
 /// The drawing. A table must show the same facts, because screen readers do not get the edges.
-pub fn draw(label: &str, nodes: &[Node]) -> Markup {
+pub fn draw(label: &str, nodes: &[Node]) -> Html {
     let lines = nodes.iter().map(|node| node.lines.len()).max().unwrap_or(0);
     let node_height = 2 * PADDING + (lines + 1) * LINE_HEIGHT;
     let layout = Layout::new(nodes, node_height);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_net_client::http::escape;
 use serde::Deserialize;
 use tokio::time::timeout;
@@ -30,7 +30,7 @@ pub struct KeyBrowser {
     /// The value of `consistency` that needs no quorum.
     pub weak_consistency: &'static str,
     /// Form fields besides the prefix.
-    pub fields: Markup,
+    pub fields: Html,
 }
 
 #[derive(Deserialize)]
@@ -54,7 +54,7 @@ impl Entry {
         bytes(self.value.0.len() as u64)
     }
 
-    fn show_value(&self, show: impl FnOnce(&[u8]) -> Markup) -> Markup {
+    fn show_value(&self, show: impl FnOnce(&[u8]) -> Html) -> Html {
         if self.key.0.starts_with(KUBERNETES_SECRETS) {
             return html! { span.muted { "hidden: a Kubernetes Secret" } };
         }
@@ -63,7 +63,7 @@ impl Entry {
 }
 
 impl KeyBrowser {
-    pub async fn render(&self, page: &Page) -> Result<Markup> {
+    pub async fn render(&self, page: &Page) -> Result<Html> {
         page.refresh_every(Duration::from_secs(2));
         if let Some(key) = bytes_parameter(page, "key")? {
             return self.key(page, &key).await;
@@ -76,7 +76,7 @@ impl KeyBrowser {
         Ok(card("Keys", content))
     }
 
-    async fn list(&self, page: &Page) -> Result<Markup> {
+    async fn list(&self, page: &Page) -> Result<Html> {
         let (params, start) = (&page.params, bytes_parameter(page, "start")?);
         let prefix = params.get("prefix").unwrap_or_default();
         let mut query = format!("prefix={}&limit={PAGE_SIZE}", escape(prefix));
@@ -109,7 +109,7 @@ impl KeyBrowser {
         Ok(html! { (warning) (table.rows(rows)) (pager("Keys", &summary, &links)) })
     }
 
-    async fn key(&self, page: &Page, key: &[u8]) -> Result<Markup> {
+    async fn key(&self, page: &Page, key: &[u8]) -> Result<Html> {
         // A key sorts before all others that begin with it.
         let query = format!("prefix={}&limit=1", escape(key));
         let (found, warning) = self.read(page, &query).await?;
@@ -126,7 +126,7 @@ impl KeyBrowser {
     }
 
     /// Reads a page, from a single replica if need be. The markup warns of that.
-    async fn read(&self, page: &Page, query: &str) -> Result<(KeyPage, Markup)> {
+    async fn read(&self, page: &Page, query: &str) -> Result<(KeyPage, Html)> {
         let path = format!("/kv?{}{query}", self.query);
         match timeout(STRONG_READ_TIMEOUT, page.http("client").json(&path)).await {
             Ok(Ok(found)) => return Ok((found, html! {})),
@@ -143,7 +143,7 @@ impl KeyBrowser {
     }
 }
 
-fn details(entry: &Entry) -> Markup {
+fn details(entry: &Entry) -> Html {
     let expiry = entry.expires_at_ms.map(Timestamp::from_millisecond);
     let known = [
         ("Size", Some(entry.size())),

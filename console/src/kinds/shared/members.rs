@@ -2,7 +2,7 @@
 
 use anyhow::{Result, anyhow};
 use futures::{StreamExt, stream};
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_operations::status::member_row::MemberRow;
 use quorate_resource_client::Member;
 
@@ -57,7 +57,7 @@ impl<T> Replies<T> {
     }
 
     /// Says whose data is missing. Nothing if all have responded.
-    pub fn warning(&self) -> Markup {
+    pub fn warning(&self) -> Html {
         html! {
             (warning_for(&self.silent))
             @for (name, error) in self.errors.iter().take(MAX_NAMED_MEMBERS) {
@@ -68,7 +68,7 @@ impl<T> Replies<T> {
 }
 
 /// Names the members that do not respond. Nothing if all do.
-pub fn warning(rows: &[MemberRow]) -> Markup {
+pub fn warning(rows: &[MemberRow]) -> Html {
     if rows.iter().all(|row| !row.reachable) {
         return error_box(&anyhow!(NO_MEMBER));
     }
@@ -80,7 +80,7 @@ fn silent(rows: &[MemberRow]) -> Vec<String> {
     silent.map(|row| row.name.clone()).collect()
 }
 
-fn warning_for(silent: &[String]) -> Markup {
+fn warning_for(silent: &[String]) -> Html {
     let (named, rest) = silent.split_at(silent.len().min(MAX_NAMED_MEMBERS));
     let text = html! {
         "No response from " (named.join(", "))
@@ -91,7 +91,7 @@ fn warning_for(silent: &[String]) -> Markup {
 }
 
 /// A member's role, or that it does not respond.
-pub fn role_badge(row: &MemberRow) -> Markup {
+pub fn role_badge(row: &MemberRow) -> Html {
     let (tone, text) = role(row);
     badge(tone, text)
 }

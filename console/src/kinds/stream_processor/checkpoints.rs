@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use anyhow::Result;
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::report;
 use crate::page::Page;
 use crate::widgets::format::{ago, bytes, count, duration};
 use crate::widgets::{PAGE_SIZE, Table, Tone, card, meter};
 
-pub(super) async fn render(page: &Page) -> Result<Markup> {
+pub(super) async fn render(page: &Page) -> Result<Html> {
     let reports = report::read(page).await?;
     // A member that has restarted knows only the later ones.
     let all = reports.values().flat_map(|report| &report.checkpoints);

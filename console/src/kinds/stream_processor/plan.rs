@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_kind_clients::redactor::Redactor;
 use quorate_operations::status::member_row::MemberRow;
 use quorate_wire::stream_processor::{JobPhase, JobStatus, StreamProcessorMemberStatus};
@@ -18,7 +18,7 @@ use crate::widgets::{Table, Tone, badge, card, empty, meter, notice, stats, text
 /// All nodes of a member share one thread, so a node above this share is its bottleneck.
 const HIGH_BUSY_RATIO: f64 = 0.5;
 
-pub(super) async fn render(page: &Page) -> Result<Markup> {
+pub(super) async fn render(page: &Page) -> Result<Html> {
     let (rows, redactor) = (page.statuses().await, page.redactor().await);
     let reports = report::read(page).await?;
     let statuses = rows
@@ -68,7 +68,7 @@ fn node_tone(node: &PlanNode) -> Tone {
     }
 }
 
-fn job_summary(job: &JobStatus, redactor: &Redactor) -> Markup {
+fn job_summary(job: &JobStatus, redactor: &Redactor) -> Html {
     let tone = match job.phase {
         JobPhase::Running | JobPhase::Finished => Tone::Good,
         JobPhase::Pending | JobPhase::Restoring => Tone::Warn,
@@ -101,7 +101,7 @@ fn job_summary(job: &JobStatus, redactor: &Redactor) -> Markup {
     }
 }
 
-fn plan(page: &Page, reports: &Replies<Report>, redactor: &Redactor) -> Result<Markup> {
+fn plan(page: &Page, reports: &Replies<Report>, redactor: &Redactor) -> Result<Html> {
     let Some(first) = reports.values().find(|report| !report.nodes.is_empty()) else {
         return Ok(empty("The members have no script yet."));
     };
@@ -152,7 +152,7 @@ fn plan(page: &Page, reports: &Replies<Report>, redactor: &Redactor) -> Result<M
     })
 }
 
-fn member_table(page: &Page, rows: &[MemberRow], reports: &Replies<Report>) -> Result<Markup> {
+fn member_table(page: &Page, rows: &[MemberRow], reports: &Replies<Report>) -> Result<Html> {
     let table = Table::new("Members")
         .column("Member")
         .column("State")

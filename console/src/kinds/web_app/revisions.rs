@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use anyhow::Result;
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_operations::status::fields::{items, name, text};
 use quorate_plan::CONFIG_HASH;
 use quorate_resource_client::{LabelSelector, Member, Query, main_container};
@@ -84,7 +84,7 @@ async fn list(page: &Page, selector: &str, is_local: bool) -> Result<Vec<Value>>
     Ok(objects)
 }
 
-pub(super) async fn render(page: &Page) -> Result<Markup> {
+pub(super) async fn render(page: &Page) -> Result<Html> {
     let Some(selector) = page.resource()["status"]["selector"].as_str() else {
         return Ok(card(
             "Revisions",

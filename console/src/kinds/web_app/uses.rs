@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result};
 use futures::future::join_all;
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_local::resource_types;
 use quorate_operations::status::fields::{items, text};
 use serde_json::Value;
@@ -86,7 +86,7 @@ async fn read(page: &Page, entry: &Value) -> Result<Found> {
     )
 }
 
-pub(super) async fn render(page: &Page) -> Result<Markup> {
+pub(super) async fn render(page: &Page) -> Result<Html> {
     let entries = items(&page.resource()["spec"]["uses"]);
     if entries.is_empty() {
         let text = "This application uses no resource. An entry in spec.uses connects it to one.";

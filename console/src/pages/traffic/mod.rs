@@ -10,7 +10,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use futures::{StreamExt, stream};
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_operations::status::fields::text;
 use quorate_operations::status::member_row::MemberRow;
 use quorate_operations::status::reader::Reader;
@@ -36,7 +36,7 @@ struct Traffic {
     coverage: String,
 }
 
-pub(super) async fn render(page: &Page) -> Markup {
+pub(super) async fn render(page: &Page) -> Html {
     let classes = async { anyhow::Ok(monitored(page)?.slo().classes().to_vec()) };
     let classes = match page.cached("traffic/classes", classes).await {
         Ok(classes) if !classes.is_empty() => classes,
@@ -68,7 +68,7 @@ pub(super) async fn render(page: &Page) -> Markup {
     }
 }
 
-fn without_charts(reason: &str) -> Markup {
+fn without_charts(reason: &str) -> Html {
     card("Requests", html! { p.muted { (message(reason)) } })
 }
 
@@ -136,7 +136,7 @@ async fn scrape_application(
     Some(Counters::parse(&body, classes))
 }
 
-fn charts(history: &History, classes: &[RequestClass]) -> Markup {
+fn charts(history: &History, classes: &[RequestClass]) -> Html {
     let line =
         |name: &'static str, class: &'static str, value: fn(&Interval) -> Option<f64>| Line {
             name,

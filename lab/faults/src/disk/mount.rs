@@ -12,10 +12,10 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use fuser::{
-    BackgroundSession, BsdFileFlags, Config, Errno, FileAttr, FileHandle, FileType, Filesystem,
-    FopenFlags, Generation, INodeNo, LockOwner, MountOption, OpenAccMode, OpenFlags, RenameFlags,
+    BackgroundSession, Config, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags,
+    Generation, INodeNo, LockOwner, Mode, MountOption, OpenAccMode, OpenFlags, Owner, RenameFlags,
     ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen,
-    ReplyStatfs, ReplyWrite, Request, TimeOrNow, WriteFlags,
+    ReplyStatfs, ReplyWrite, Request, SecurityContext, SetAttr, WriteFlags,
 };
 use rustix::fs::{AtFlags, CWD, FallocateFlags, OFlags, linkat, statvfs};
 
@@ -236,24 +236,18 @@ impl Filesystem for FuseHandler {
         &self,
         _: &Request,
         ino: INodeNo,
-        mode: Option<u32>,
-        _: Option<u32>,
-        _: Option<u32>,
-        size: Option<u64>,
-        _: Option<TimeOrNow>,
-        _: Option<TimeOrNow>,
-        _: Option<SystemTime>,
+        SetAttr { mode, size, .. }: SetAttr,
         _: Option<FileHandle>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<BsdFileFlags>,
+        _: bool,
         reply: ReplyAttr,
     ) {
         self.0.run_with_faults(ino.0, "setattr", move |target| {
             let changed = target.and_then(|(shared, node)| {
                 if let Some(mode) = mode {
-                    fs::set_permissions(node.proc_path(), Permissions::from_mode(mode))?;
+                    fs::set_permissions(
+                        node.proc_path(),
+                        Permissions::from_mode(mode.bits().into()),
+                    )?;
                 }
                 if let Some(size) = size {
                     let file = node.open_file(true)?;
@@ -273,15 +267,19 @@ impl Filesystem for FuseHandler {
         _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
+        mode: Mode,
+        umask: Mode,
+        _: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
         let name = name.to_owned();
         self.0.run_with_faults(parent.0, "mkdir", move |target| {
             let made = target.and_then(|(shared, folder)| {
                 let path = folder.proc_path().join(&name);
-                DirBuilder::new().mode(mode & !umask).create(path)?;
+                DirBuilder::new()
+                    .mode((mode - umask).bits().into())
+                    .create(path)?;
                 shared.nodes.find(folder, &name)
             });
             entry(reply, made);
@@ -312,6 +310,7 @@ impl Filesystem for FuseHandler {
         newparent: INodeNo,
         newname: &OsStr,
         flags: RenameFlags,
+        _: Option<Owner>,
         reply: ReplyEmpty,
     ) {
         if !flags.is_empty() {
@@ -346,7 +345,7 @@ impl Filesystem for FuseHandler {
         });
     }
 
-    fn open(&self, _: &Request, ino: INodeNo, flags: OpenFlags, reply: ReplyOpen) {
+    fn open(&self, _: &Request, ino: INodeNo, flags: OpenFlags, _: bool, reply: ReplyOpen) {
         if ino.0 == CONTROL_INODE {
             let number = self.0.insert_handle(OpenHandle::Control(Vec::new(), 0));
             return reply.opened(FileHandle(number), DIRECT_IO);
@@ -368,9 +367,12 @@ impl Filesystem for FuseHandler {
         _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
-        flags: i32,
+        mode: Mode,
+        umask: Mode,
+        flags: OpenFlags,
+        _: bool,
+        _: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
         let name = name.to_owned();
@@ -378,9 +380,9 @@ impl Filesystem for FuseHandler {
             let created = target.and_then(|(shared, folder)| {
                 let mut options = File::options();
                 options.read(true).write(true).create(true);
-                options.mode(mode & !umask);
+                options.mode((mode - umask).bits().into());
                 // Pass `O_EXCL` through.
-                options.custom_flags(flags & OFlags::EXCL.bits() as i32);
+                options.custom_flags(flags.0 & OFlags::EXCL.bits() as i32);
                 let file = options.open(folder.proc_path().join(&name))?;
                 let found = shared.nodes.find(folder, &name)?;
                 Ok((
@@ -493,11 +495,11 @@ impl Filesystem for FuseHandler {
         fh: FileHandle,
         offset: u64,
         length: u64,
-        mode: i32,
+        mode: fuser::FallocateFlags,
         reply: ReplyEmpty,
     ) {
         self.0.run_with_faults(ino.0, "fallocate", move |target| {
-            let mode = FallocateFlags::from_bits_retain(mode as u32);
+            let mode = FallocateFlags::from_bits_retain(mode.bits() as u32);
             let allocated = target.and_then(|(shared, node)| {
                 let (layer, file) = (&shared.layer, shared.file(fh.0)?);
                 layer.allocate(&node.path, &file, mode, offset, length)

@@ -1,6 +1,6 @@
 //! The smallest anomaly with its proof, and the list of all anomalies, such as lost writes.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_history::Anomaly;
 
 use super::diagram;
@@ -10,7 +10,7 @@ use crate::report::{OPERATION_COLUMNS, Report};
 /// Further anomalies of a group are plain text, so that a browser copes with 100,000 of them.
 const MAX_LINKED: usize = 100;
 
-pub(super) fn smallest(report: &Report<'_>) -> Markup {
+pub(super) fn smallest(report: &Report<'_>) -> Html {
     let Some(anomaly) = report.smallest_anomaly() else {
         return html! {};
     };
@@ -36,7 +36,7 @@ pub(super) fn smallest(report: &Report<'_>) -> Markup {
     }
 }
 
-pub(super) fn all(report: &Report<'_>) -> Markup {
+pub(super) fn all(report: &Report<'_>) -> Html {
     let groups = report.anomaly_groups();
     html! {
         @if !groups.is_empty() {
@@ -51,7 +51,7 @@ pub(super) fn all(report: &Report<'_>) -> Markup {
     }
 }
 
-fn list(report: &Report<'_>, anomalies: &[&Anomaly]) -> Markup {
+fn list(report: &Report<'_>, anomalies: &[&Anomaly]) -> Html {
     let (linked, rest) = anomalies.split_at(anomalies.len().min(MAX_LINKED));
     html! {
         ol class="scroll" {
@@ -74,7 +74,7 @@ fn list(report: &Report<'_>, anomalies: &[&Anomaly]) -> Markup {
     }
 }
 
-fn operations(report: &Report<'_>, anomaly: &Anomaly) -> Markup {
+fn operations(report: &Report<'_>, anomaly: &Anomaly) -> Html {
     html! {
         details {
             summary { "Operations of the proof" }
@@ -88,7 +88,7 @@ fn operations(report: &Report<'_>, anomaly: &Anomaly) -> Markup {
     }
 }
 
-fn timeline_link(anomaly: &Anomaly) -> Markup {
+fn timeline_link(anomaly: &Anomaly) -> Html {
     let indices: Vec<_> = anomaly.operations.iter().map(usize::to_string).collect();
     html! {
         @if !indices.is_empty() {

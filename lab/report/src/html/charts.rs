@@ -2,7 +2,7 @@
 //! number of operations.
 
 use anyhow::Result;
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 use plotters::coord::Shift;
 use plotters::coord::types::RangedCoordf64;
 use plotters::prelude::*;
@@ -36,7 +36,7 @@ struct Bucket {
     served_latencies: Vec<u64>,
 }
 
-pub(super) fn render(report: &Report<'_>) -> Result<Markup> {
+pub(super) fn render(report: &Report<'_>) -> Result<Html> {
     let mut buckets = buckets(report);
     let latency = svg(LATENCY_HEIGHT, |area| {
         draw_latency(area, report, &mut buckets)
@@ -64,14 +64,14 @@ pub(super) fn render(report: &Report<'_>) -> Result<Markup> {
 }
 
 /// Plotters escapes the text that it draws.
-fn svg(height: u32, draw: impl FnOnce(&Area<'_>) -> Result<()>) -> Result<Markup> {
+fn svg(height: u32, draw: impl FnOnce(&Area<'_>) -> Result<()>) -> Result<Html> {
     let mut text = String::new();
     {
         let area = SVGBackend::with_string(&mut text, (WIDTH, height)).into_drawing_area();
         draw(&area)?;
         area.present()?;
     }
-    Ok(PreEscaped(text))
+    Ok(Html::from_already_escaped(text))
 }
 
 /// Which of `cells` equal parts of the range from 0 to 1 holds `share`.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_history::Edge;
 
 use crate::format::shorten;
@@ -26,7 +26,7 @@ struct Bar {
 }
 
 /// Draws the operations, of which the last exposes the anomaly.
-pub(super) fn render(report: &Report<'_>, indices: &[usize], edges: &[Edge]) -> Markup {
+pub(super) fn render(report: &Report<'_>, indices: &[usize], edges: &[Edge]) -> Html {
     let bars = layout(report, indices);
     let bar = |index| bars.iter().find(|bar| bar.index == index);
     let height = (bars.len() - 1) * ROW_HEIGHT + BAR_HEIGHT + 2 * MARGIN;
@@ -84,7 +84,7 @@ fn layout(report: &Report<'_>, indices: &[usize]) -> Vec<Bar> {
     indices.into_iter().enumerate().map(bar).collect()
 }
 
-fn row(report: &Report<'_>, bar: &Bar, is_witness: bool) -> Markup {
+fn row(report: &Report<'_>, bar: &Bar, is_witness: bool) -> Html {
     let history = report.run.history;
     let [label, origin] = labels(report, bar.index);
     html! {
@@ -100,7 +100,7 @@ fn row(report: &Report<'_>, bar: &Bar, is_witness: bool) -> Markup {
 
 /// Leaves a bar vertically and enters the other from the side: downward arrows on the left, and
 /// upward ones on the right, so that the arrows of a cycle stay apart.
-fn arrow(from: &Bar, to: &Bar, label: &str) -> Markup {
+fn arrow(from: &Bar, to: &Bar, label: &str) -> Html {
     let gap = (ROW_HEIGHT - BAR_HEIGHT) / 2;
     let (x, start, label_y) = if from.top < to.top {
         (

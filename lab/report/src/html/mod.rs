@@ -8,7 +8,7 @@ mod timeline;
 
 use anyhow::Result;
 use base64::prelude::{BASE64_STANDARD, Engine};
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 use sha2::{Digest, Sha256};
 
 use crate::format::printable;
@@ -40,13 +40,13 @@ pub(crate) fn render(report: &Report<'_>) -> Result<String> {
                 meta http-equiv="Content-Security-Policy" content=(policy);
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 title { (run.verdict) ": " (printable(run.title)) }
-                style { (PreEscaped(STYLE)) }
+                style { (Html::from_already_escaped_const(STYLE)) }
             }
             body {
-                (PreEscaped(printable(&summary.0)))
+                (Html::from_already_escaped(printable(&summary.into_string())))
                 @if has_operations {
                     (timeline::render(report)?)
-                    script type="module" { (PreEscaped(SCRIPT)) }
+                    script type="module" { (Html::from_already_escaped_const(SCRIPT)) }
                 }
                 @if let Some(plan) = run.plan {
                     section { h2 { "Plan" } pre { (printable(plan)) } }
@@ -57,7 +57,7 @@ pub(crate) fn render(report: &Report<'_>) -> Result<String> {
     Ok(page.into_string())
 }
 
-fn header(report: &Report<'_>) -> Markup {
+fn header(report: &Report<'_>) -> Html {
     let run = &report.run;
     html! {
         header {
@@ -80,7 +80,7 @@ fn header(report: &Report<'_>) -> Markup {
     }
 }
 
-fn checks(report: &Report<'_>) -> Markup {
+fn checks(report: &Report<'_>) -> Html {
     html! {
         section id="checks" {
             h2 { "Checks" }
@@ -98,7 +98,7 @@ fn checks(report: &Report<'_>) -> Markup {
     }
 }
 
-fn faults(report: &Report<'_>) -> Markup {
+fn faults(report: &Report<'_>) -> Html {
     let colors = palette::fault_colors(report.run.history);
     html! {
         section id="faults" {

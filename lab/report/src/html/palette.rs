@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use plotters::style::RGBColor;
 use quorate_history::{History, Operation, Outcome};
 
@@ -49,6 +49,6 @@ pub(super) fn css(RGBColor(red, green, blue): RGBColor) -> String {
 }
 
 /// A legend's symbol. The shape is `dot`, `line` or `band`.
-pub(super) fn swatch(shape: &str, color: RGBColor) -> Markup {
+pub(super) fn swatch(shape: &str, color: RGBColor) -> Html {
     html! { span class={ "swatch " (shape) } style={ "background:" (css(color)) } {} }
 }

@@ -6,7 +6,7 @@ use anyhow::Result;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 use quorate_history::Outcome;
 use serde::Serialize;
 
@@ -39,7 +39,7 @@ struct Band<'a> {
     to: u64,
 }
 
-pub(super) fn render(report: &Report<'_>) -> Result<Markup> {
+pub(super) fn render(report: &Report<'_>) -> Result<Html> {
     let mut gzip = GzEncoder::new(Vec::new(), Compression::new(3));
     let mut buffer = BufWriter::new(&mut gzip);
     serde_json::to_writer(&mut buffer, &data(report))?;
@@ -73,7 +73,7 @@ pub(super) fn render(report: &Report<'_>) -> Result<Markup> {
                     tbody id="operations" {}
                 }
             }
-            script id="data" type="application/gzip" { (PreEscaped(encoded)) }
+            script id="data" type="application/gzip" { (Html::from_already_escaped(encoded)) }
         }
     })
 }

@@ -122,7 +122,7 @@ pub fn choose(templates: &'static str, rng: &mut Rng) -> &'static str {
 pub fn expand(template: &str, [a, b]: [&str; 2], rng: &mut Rng) -> Request {
     let mut request = Request::default();
     let mut word = Vec::new();
-    for byte in template.bytes().chain([b' ']) {
+    for byte in template.bytes().chain(*b" ") {
         match byte {
             b' ' => {
                 request.push(match word.as_slice() {

@@ -12,8 +12,8 @@ pub(super) fn resolve(name: &str, args: &[Expr]) -> Checked {
             if omit_nulls.data_type == Boolean && members.len().is_multiple_of(2) =>
         {
             let mut args = vec![omit_nulls.clone()];
-            for pair in members.chunks_exact(2) {
-                args.extend(member(&pair[0], &pair[1])?);
+            for [name, value] in members.as_chunks().0 {
+                args.extend(member(name, value)?);
             }
             Expr::call(F::JsonObject, args, Text)
         }

@@ -42,8 +42,8 @@ fn call(name: &str, args: &[Expr]) -> Checked {
                     "the CASE is too large; compute its operand in a view".to_owned(),
                 ));
             }
-            for branch in branches.chunks_exact_mut(2) {
-                branch[0] = pair("=", value, &branch[0])?;
+            for [when, _] in branches.as_chunks_mut().0 {
+                *when = pair("=", value, when)?;
             }
             case(branches)
         }

@@ -14,7 +14,7 @@ from pathlib import Path
 import redis
 
 sys.path.append(str(Path(__file__).parent.parent))
-from waiting import eventually  # noqa: E402
+from waiting import eventually
 
 CLEANUP = contextlib.ExitStack()
 HOSTS = (f"127.0.79.{n}" for n in itertools.count(1))
@@ -23,7 +23,7 @@ QUORATE = ["quorate", "-n", NAMESPACE, "-k"] if NAMESPACE else ["quorate"]
 
 
 def run(*command, **options):
-    done = subprocess.run(command, capture_output=True, text=True, timeout=300, **options)
+    done = subprocess.run(command, capture_output=True, text=True, timeout=300, check=False, **options)
     assert done.returncode == 0, done
     return done.stdout
 

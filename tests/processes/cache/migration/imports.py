@@ -6,8 +6,7 @@ import sys
 from pathlib import Path
 
 import redis
-from data import CACHE_WRITES, STANDALONE_WRITES, WRITES
-from data import assert_equal, connect, contents, fill, repeating, writing
+from data import CACHE_WRITES, STANDALONE_WRITES, WRITES, assert_equal, connect, contents, fill, repeating, writing
 from harness import CLEANUP, QUORATE, Import, Server, compare, create, eventually, export, folder, get, run
 
 ALL_WRITES = WRITES + CACHE_WRITES + STANDALONE_WRITES
@@ -327,8 +326,8 @@ def tls_and_password():
     run(*request.split(), "-out", cert, "-keyout", key)
     for command in [
         "config set tls-cert-file cert tls-key-file key tls-ca-cert-file cert tls-port 6380",
-        "acl setuser mover on >sesame ~* +psync +replconf +info +command +cluster|slots +select"
-        " +dump +pttl +time +scan",
+        ("acl setuser mover on >sesame ~* +psync +replconf +info +command +cluster|slots +select"
+        " +dump +pttl +time +scan"),
     ]:
         source.client.execute_command(*command.split())
     arguments = ["demo", "--flush", "--from", f"rediss://{source.host}:6380", "--from-user=mover"]

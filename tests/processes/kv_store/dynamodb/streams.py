@@ -86,7 +86,7 @@ def running(command, **options):
 
 
 def run(*arguments, fails_with=None):
-    ended = subprocess.run([*KV, *arguments], capture_output=True, text=True)
+    ended = subprocess.run([*KV, *arguments], capture_output=True, text=True, check=False)
     assert (ended.returncode != 0 and fails_with in ended.stderr) if fails_with else ended.returncode == 0, ended
     return ended.stderr
 

@@ -50,11 +50,11 @@ rust-etcd-client)
 python-etcd3)
   python3 -m pip download -q --no-deps --no-binary etcd3 "etcd3==$version"
   tar -xf "etcd3-$version.tar.gz" --strip-components 1
-  python3 -m pip install -q --target python grpcio==1.62.3 protobuf==3.20.3 tenacity==6.1.0 \
-    pytest==7.4.4 pytest-timeout==2.3.1 hypothesis==5.41.5 mock==5.1.0
+  python3 -m pip install -q --target python grpcio==1.86.1 protobuf==3.20.3 tenacity==6.1.0 \
+    pytest==9.2.0 pytest-timeout==2.4.0 hypothesis==5.41.5 mock==5.1.0
   ;;
 patroni)
   compgen -G '/usr/lib/postgresql/*/bin/initdb' || { echo "please install: apt-get install postgresql" >&2; exit 1; }
-  python3 -m pip install -q --target python "patroni[etcd3]==$version" psycopg2-binary==2.9.10
+  python3 -m pip install -q --target python "patroni[etcd3]==$version" psycopg2-binary==2.9.13
   ;;
 esac

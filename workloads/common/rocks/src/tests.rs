@@ -238,7 +238,7 @@ fn child_that_writes_until_killed() {
         return;
     };
     let store = RocksStore::open(Path::new(&folder), &small()).unwrap();
-    for number in 0u64.. {
+    for number in 0..=u64::MAX {
         let value = Bytes::from(format!("{number:020}{}", "x".repeat(200)));
         let keys = [
             "first".to_owned(),

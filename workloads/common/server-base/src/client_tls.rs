@@ -41,7 +41,7 @@ pub fn watch_client_ca(setting: &'static str, file: PathBuf) -> Result<ClientCa>
                 .add(certificate.with_context(invalid)?)
                 .with_context(invalid)?;
         }
-        let provider = rustls::crypto::ring::default_provider();
+        let provider = quorate_certificates::crypto_provider();
         WebPkiClientVerifier::builder_with_provider(roots.into(), provider.into())
             .allow_unauthenticated()
             .build()
@@ -87,7 +87,7 @@ impl ClientTls {
             .and_then(<[_]>::first);
         let subject = presented
             .and_then(|der| Certificate::from_der(der).ok())
-            .map(|certificate| certificate.tbs_certificate.subject)
+            .map(|certificate| certificate.tbs_certificate().subject().clone())
             .filter(|subject| !subject.is_empty());
         Ok((Conn::Right(Box::new(stream.into())), subject))
     }
@@ -95,6 +95,6 @@ impl ClientTls {
 
 /// The last Common Name of a subject.
 pub fn common_name(subject: &Name) -> Option<&str> {
-    let mut attributes = subject.0.iter().flat_map(|set| set.0.iter());
-    str::from_utf8(attributes.rfind(|it| it.oid == COMMON_NAME)?.value.value()).ok()
+    let names = subject.iter().filter(|it| it.oid == COMMON_NAME);
+    str::from_utf8(names.last()?.value.value()).ok()
 }

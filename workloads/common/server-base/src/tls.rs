@@ -286,7 +286,7 @@ fn read(dir: &Path, names: &[String]) -> Result<Configs, TlsError> {
 }
 
 fn configs(credentials: Credentials) -> Result<Configs, TlsError> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(quorate_certificates::crypto_provider());
     let own = Arc::new(SingleCertAndKey::from(Arc::clone(&credentials.own)));
     let server = || {
         ServerConfig::builder_with_provider(Arc::clone(&provider))

@@ -88,7 +88,7 @@ pub(crate) fn walk(
         if is_wanted && escapes {
             found.push((name, Err(anyhow!("it is a link out of the folder"))));
         } else if is_wanted && (kind.is_dir() || kind.is_file()) {
-            let (metadata, path) = (entry.metadata(), entry.into_path());
+            let (metadata, path) = (entry.path().metadata(), entry.into_path());
             found.push((
                 name,
                 metadata

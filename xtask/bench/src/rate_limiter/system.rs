@@ -47,7 +47,7 @@ impl Programs {
         if !service.exists() {
             let mut go = Command::new("go");
             go.args(["install", SERVICE]).env("GOBIN", &programs);
-            let built = go.status().context("please install Go 1.26")?;
+            let built = go.status().context("please install Go 1.27")?;
             ensure!(built.success(), "{SERVICE} cannot be built: see above");
         }
         Ok(Self {

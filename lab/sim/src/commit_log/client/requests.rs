@@ -88,7 +88,7 @@ impl Client {
         let texts: Vec<_> = texts(key_of).zip(texts(|value| value)).collect();
         let records = texts.iter().map(|(key, value)| NewRecord {
             key: self.has_keys.then_some(key.as_bytes()),
-            value: Some(value.as_bytes()).filter(|_| !self.has_keys || key != value),
+            value: (!self.has_keys || key != value).then_some(value.as_bytes()),
             ..NewRecord::default()
         });
         let records = build_batch(&records.collect::<Vec<_>>(), stamp);

@@ -246,7 +246,7 @@ impl InterruptedStore<'_> {
         let spend = |left: u64| left.checked_sub(1);
         let spent = self
             .left
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, spend);
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, spend);
         spent
             .map(drop)
             .map_err(|_| StateError::Io(std::io::Error::other("the process died")))

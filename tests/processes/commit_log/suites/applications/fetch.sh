@@ -1,6 +1,6 @@
 # Fetches the clients into the current folder. After a change, raise the number of the cache folder in applications.rs.
 set -eu
-python3 -m pip install -q --target python confluent-kafka==2.16.2 aiokafka==0.14.0
+python3 -m pip install -q --target python confluent-kafka==2.16.2 aiokafka==0.15.0
 npm install --silent --prefix . kafkajs@2.2.4
 for artifact in org.apache.kafka:kafka-streams:4.4.0 org.rocksdb:rocksdbjni:10.1.3; do
   mvn -q -B dependency:copy -Dartifact=$artifact -DoutputDirectory=streams

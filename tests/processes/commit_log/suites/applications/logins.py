@@ -77,7 +77,7 @@ def serve(context=None):
 
 
 def run(*command, stdin=None):
-    ended = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=180)
+    ended = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=180, check=False)
     assert ended.returncode == 0, f"{command}: {ended.stdout}{ended.stderr}"
     return ended.stdout
 

@@ -29,7 +29,7 @@ def concurrently(times, call):
     """Returns the results of 8 threads, which are spread over the servers."""
     with ThreadPoolExecutor(8) as pool:
         urls = itertools.islice(itertools.cycle(URLS), 8)
-        return sum(pool.map(lambda url: [call(url) for _ in range(times)], urls), [])
+        return [*sublist for sublist in pool.map(lambda url: [call(url) for _ in range(times)], urls)]
 
 
 def django(name):

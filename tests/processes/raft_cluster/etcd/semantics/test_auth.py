@@ -4,8 +4,22 @@ import json
 import unittest
 
 from gateway import (
-    DENIED, INVALID, IS_ETCD, PRECONDITION, UNAUTHENTICATED, UNAVAILABLE, Case,
-    b64, call, create, get, keys, op, put, send, txn,
+    DENIED,
+    INVALID,
+    IS_ETCD,
+    PRECONDITION,
+    UNAUTHENTICATED,
+    UNAVAILABLE,
+    Case,
+    b64,
+    call,
+    create,
+    get,
+    keys,
+    op,
+    put,
+    send,
+    txn,
 )
 
 NO_PERMISSION = (DENIED, "permission denied")
@@ -24,7 +38,7 @@ class Auth(Case):
             call("auth/role/add", name=name)
             call("auth/user/grant", user=name, role=name)
         for access, key, end in [("READWRITE", "a", "c"), ("READ", "c", "e"), ("WRITE", "w", "")]:
-            call("auth/role/grant", name="app", perm=dict(permType=access, key=key, range_end=end))
+            call("auth/role/grant", name="app", perm={"permType": access, "key": key, "range_end": end})
         call("auth/enable")
         cls.root, cls.app = log_in("root"), log_in("app")
         cls.addClassCleanup(call, "auth/disable", cls.root)
@@ -50,7 +64,7 @@ class Auth(Case):
             op("delete_range", "w", prev_kv=True),
         ]:
             self.refused(NO_PERMISSION, txn, failure=[denied], token=self.app)
-        self.refused(NO_PERMISSION, txn, compare=[dict(key="w")], token=self.app)
+        self.refused(NO_PERMISSION, txn, compare=[{"key": "w"}], token=self.app)
         self.refused(NO_PERMISSION, put, "w", prev_kv=True, token=self.app)
         reason = next(self.stream("watch", create("w"), token=self.app))["cancel_reason"]
         self.assertEqual(reason, "rpc error: code = PermissionDenied desc = etcdserver: permission denied")
@@ -120,12 +134,12 @@ class Auth(Case):
             "auth": "user/add user/grant user/changepw role/get role/list role/grant",
         }.items():
             for name in names.split():
-                self.refused(NO_USER, call, f"{service}/{name}", key="a", name=b64("a"), leader=dict(key="a"))
+                self.refused(NO_USER, call, f"{service}/{name}", key="a", name=b64("a"), leader={"key": "a"})
         self.refused(NO_PERMISSION, txn, {"request_txn": {"success": [op("put", "z")]}}, token=self.app)
 
     @unittest.skipIf(IS_ETCD, "stricter than etcd")
     def test_a_revoked_permission_cancels_its_watch(self):
-        call("auth/role/grant", self.root, name="app", perm=dict(key="r"))
+        call("auth/role/grant", self.root, name="app", perm={"key": "r"})
         watch = self.watch("r", token=self.app)
         call("auth/role/revoke", self.root, role="app", key="r")
         put("r", token=self.root)

@@ -1,7 +1,21 @@
 """Revisions, ranges, transactions and compaction."""
 
 from gateway import (
-    COMPACTED, EXHAUSTED, FUTURE, INVALID, IS_ETCD, NOT_FOUND, Case, call, get, grant, keys, op, put, revision, txn,
+    COMPACTED,
+    EXHAUSTED,
+    FUTURE,
+    INVALID,
+    IS_ETCD,
+    NOT_FOUND,
+    Case,
+    call,
+    get,
+    grant,
+    keys,
+    op,
+    put,
+    revision,
+    txn,
 )
 
 # Modules are imported before any test runs.
@@ -22,7 +36,7 @@ class Revisions(Case):
         first, second = put("a", "x"), put("a", "y")
         past = get("a", revision=first)
         self.assertEqual(revision(past), second)
-        self.assertEqual(past["kvs"], [dict(key="a", value="x", version=1, create_revision=first, mod_revision=first)])
+        self.assertEqual(past["kvs"], [{"key": "a", "value": "x", "version": 1, "create_revision": first, "mod_revision": first}])
 
     def test_compaction_keeps_its_revision(self):
         put("a"), put("b")
@@ -47,14 +61,14 @@ class Ranges(Case):
 
     def test_the_count_ignores_limit_and_filters(self):
         for query, expected in [
-            (dict(limit=2), ("ab", True)),
-            (dict(limit=3), ("abc", False)),
-            (dict(limit=1, min_mod_revision=self.b), ("b", False)),
-            (dict(limit=1, max_create_revision=self.a), ("a", True)),
-            (dict(limit=2, sort_target="VALUE", sort_order="ASCEND"), ("bc", True)),
-            (dict(limit=1, sort_order="DESCEND"), ("c", True)),
-            (dict(sort_target="MOD"), ("cab", False)),
-            (dict(count_only=True, limit=1), ("", False)),
+            ({"limit": 2}, ("ab", True)),
+            ({"limit": 3}, ("abc", False)),
+            ({"limit": 1, "min_mod_revision": self.b}, ("b", False)),
+            ({"limit": 1, "max_create_revision": self.a}, ("a", True)),
+            ({"limit": 2, "sort_target": "VALUE", "sort_order": "ASCEND"}, ("bc", True)),
+            ({"limit": 1, "sort_order": "DESCEND"}, ("c", True)),
+            ({"sort_target": "MOD"}, ("cab", False)),
+            ({"count_only": True, "limit": 1}, ("", False)),
         ]:
             plain = get("a", range_end="z", **query)
             nested = txn(op("range", "a", range_end="z", **query))["responses"][0]["response_range"]
@@ -63,7 +77,7 @@ class Ranges(Case):
                 self.assertEqual((names, found.get("more", False), found["count"]), (*expected, 3), query)
 
     def test_keys_only_has_no_values(self):
-        expected = [dict(key="a", version=1, create_revision=self.a, mod_revision=self.a)]
+        expected = [{"key": "a", "version": 1, "create_revision": self.a, "mod_revision": self.a}]
         self.assertEqual(get("a", range_end="b", keys_only=True)["kvs"], expected)
 
     def test_a_large_range_is_complete(self):
@@ -83,13 +97,13 @@ class Transactions(Case):
     def test_comparisons(self):
         put("a", "x"), put("b", "y")
         for compare, expected in [
-            (dict(key="missing", target="VALUE", value=""), False),
-            (dict(key="missing", target="VALUE", result="NOT_EQUAL", value="x"), False),
-            (dict(key="missing", target="MOD", mod_revision=0), True),
-            (dict(key="missing", target="CREATE"), True),
-            (dict(key="a", target="VERSION", result="GREATER"), True),
-            (dict(key="a", range_end="z", target="VERSION", version=1), True),
-            (dict(key="a", range_end="z", target="VALUE", value="x"), False),
+            ({"key": "missing", "target": "VALUE", "value": ""}, False),
+            ({"key": "missing", "target": "VALUE", "result": "NOT_EQUAL", "value": "x"}, False),
+            ({"key": "missing", "target": "MOD", "mod_revision": 0}, True),
+            ({"key": "missing", "target": "CREATE"}, True),
+            ({"key": "a", "target": "VERSION", "result": "GREATER"}, True),
+            ({"key": "a", "range_end": "z", "target": "VERSION", "version": 1}, True),
+            ({"key": "a", "range_end": "z", "target": "VALUE", "value": "x"}, False),
         ]:
             self.assertEqual(txn(compare=[compare]).get("succeeded", False), expected, compare)
 
@@ -123,7 +137,7 @@ class Transactions(Case):
         put("a")
         call("maintenance/alarm", action="ACTIVATE", memberID=7, alarm="NOSPACE")
         self.addCleanup(call, "maintenance/alarm", action="DEACTIVATE", memberID=7, alarm="NOSPACE")
-        self.assertEqual(call("maintenance/alarm")["alarms"], [dict(memberID=7, alarm="NOSPACE")])
+        self.assertEqual(call("maintenance/alarm")["alarms"], [{"memberID": 7, "alarm": "NOSPACE"}])
         for write in (lambda: put("b"), lambda: txn(op("put", "b")), grant):
             self.refused((EXHAUSTED, "mvcc: database space exceeded"), write)
         self.assertEqual((keys(), call("kv/deleterange", key="a")["deleted"]), ("a", 1))

@@ -27,13 +27,13 @@ class Leases(Case):
     def test_expiry_is_a_revision(self):
         watch = self.watch("a", filters=["NOPUT"])
         written = put("a", lease=grant(2))
-        self.assertEqual(next(watch)["events"], [dict(type="DELETE", kv=dict(key="a", mod_revision=written + 1))])
+        self.assertEqual(next(watch)["events"], [{"type": "DELETE", "kv": {"key": "a", "mod_revision": written + 1}}])
 
     def test_a_lock_skips_a_waiter_that_has_left(self):
         held = call("lock/lock", name=b64("m"), lease=grant())
         watch, waiters = self.watch("m/", range_end="m0"), []
         for _ in range(2):
-            waiters.append(send("lock/lock", dict(name=b64("m"), lease=grant())))
+            waiters.append(send("lock/lock", {"name": b64("m"), "lease": grant()}))
             next(watch)
         waiters[0].close()
         self.assertEqual(next(watch)["events"][0]["type"], "DELETE")
@@ -44,8 +44,8 @@ class Leases(Case):
     def test_an_observer_sees_every_proclamation(self):
         name = b64("e")
         leader = call("election/campaign", name=name, lease=grant(), value="a")["leader"]
-        observed = self.stream("election/observe", dict(name=name))
-        second = send("election/campaign", dict(name=name, lease=grant(), value="d"))
+        observed = self.stream("election/observe", {"name": name})
+        second = send("election/campaign", {"name": name, "lease": grant(), "value": "d"})
         for value in "bc":
             call("election/proclaim", leader=leader, value=value)
         self.assertEqual(call("election/leader", name=name)["kv"]["value"], "c")

@@ -23,7 +23,7 @@ class Watches(Case):
         response = next(self.watch("a", start_revision=last - 1))
         self.assertEqual((response["canceled"], response["compact_revision"]), (True, last))
         event = next(events(self.watch("a", start_revision=last, prev_kv=True)))
-        self.assertEqual(event, dict(type="DELETE", kv=dict(key="a", mod_revision=last)))
+        self.assertEqual(event, {"type": "DELETE", "kv": {"key": "a", "mod_revision": last}})
 
     @unittest.skipIf(IS_ETCD, "etcd leaves the client at the compacted revision")
     def test_compaction_moves_an_idle_watcher_forward(self):
@@ -46,7 +46,7 @@ class Watches(Case):
         ]:
             responses = self.stream("watch", create("a", watch_id=7), request)
             self.assertEqual(next(responses)["watch_id"], 7)
-            expected = dict(header=None, watch_id=-1, created=True, canceled=True, cancel_reason=reason)
+            expected = {"header": None, "watch_id": -1, "created": True, "canceled": True, "cancel_reason": reason}
             self.assertEqual(next(responses) | {"header": None}, expected)
 
     def test_a_cancel_is_answered_once(self):
@@ -72,14 +72,14 @@ class Watches(Case):
         self.assertEqual([event["kv"]["key"] for event in events(parts)], list("abc"))
 
     def test_previous_pairs_and_filters(self):
-        options = [dict(prev_kv=True), dict(filters=["NOPUT"]), dict(filters=["NODELETE"])]
+        options = [{"prev_kv": True}, {"filters": ["NOPUT"]}, {"filters": ["NODELETE"]}]
         every, deletes, puts = [events(self.watch("a", **option)) for option in options]
         first = put("a", "x")
         call("kv/deleterange", key="a")
         put("a", "y")
-        pair = dict(key="a", value="x", version=1, create_revision=first, mod_revision=first)
-        delete = dict(type="DELETE", kv=dict(key="a", mod_revision=first + 1))
-        self.assertEqual([next(every), next(every)], [dict(kv=pair), dict(delete, prev_kv=pair)])
+        pair = {"key": "a", "value": "x", "version": 1, "create_revision": first, "mod_revision": first}
+        delete = {"type": "DELETE", "kv": {"key": "a", "mod_revision": first + 1}}
+        self.assertEqual([next(every), next(every)], [{"kv": pair}, dict(delete, prev_kv=pair)])
         self.assertEqual(next(deletes), delete)
         self.assertEqual([next(puts)["kv"]["value"] for _ in range(2)], ["x", "y"])
 

@@ -53,7 +53,8 @@ pub(crate) struct User {
 }
 
 fn hash(password: &[u8]) -> String {
-    format!("{:x}", Sha256::digest(password))
+    let digest = Sha256::digest(password);
+    digest.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 impl User {

@@ -73,14 +73,22 @@ fn store(call: &mut Call<'_>, new: &[u8]) -> Done {
         call.keyspace.set(&key, new, None)?;
         return Ok(());
     };
-    let (old, is_same) = (call.entry(addr).value(), |(a, b): &(&[u8], &[u8])| a == b);
+    let (old, is_same) = (
+        call.entry(addr).value(),
+        |(a, b): &(&[u8; STEP], &[u8; STEP])| a == b,
+    );
     let heads = old[HEADER_BYTES..]
-        .chunks_exact(STEP)
-        .zip(new[HEADER_BYTES..].chunks_exact(STEP));
+        .as_chunks()
+        .0
+        .iter()
+        .zip(new[HEADER_BYTES..].as_chunks().0);
     let start = HEADER_BYTES + STEP * heads.take_while(is_same).count();
     let tails = old[start..]
-        .rchunks_exact(STEP)
-        .zip(new[start..].rchunks_exact(STEP));
+        .as_rchunks()
+        .1
+        .iter()
+        .rev()
+        .zip(new[start..].as_rchunks().1.iter().rev());
     let tail = STEP * tails.take_while(is_same).count();
     let replaced = start..old.len() - tail;
     let addr = call

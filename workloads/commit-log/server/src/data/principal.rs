@@ -6,12 +6,11 @@ use x509_cert::name::Name;
 
 /// The name after `User:`.
 pub fn principal(subject: &Name) -> String {
-    let parts = subject
-        .0
-        .iter()
-        .rev()
-        .map(|set| Vec::from_iter(set.0.iter().map(attribute)).join("+"));
-    Vec::from_iter(parts).join(",")
+    let sets = subject.iter_rdn();
+    let mut parts =
+        Vec::from_iter(sets.map(|set| Vec::from_iter(set.iter().map(attribute)).join("+")));
+    parts.reverse();
+    parts.join(",")
 }
 
 fn attribute(attribute: &AttributeTypeAndValue) -> String {

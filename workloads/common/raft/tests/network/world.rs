@@ -428,7 +428,7 @@ impl World {
             Act::CrashLeader => leader.into_iter().for_each(|leader| self.crash(leader)),
             Act::Start if self.member(id).is_none() => self.start(id),
             Act::Start | Act::Flush => self.step_batch(id, vec![]),
-            Act::Cut => self.cut = Some(id).filter(|_| self.rng.bool()),
+            Act::Cut => self.cut = self.rng.bool().then_some(id),
             Act::Unreachable => self.step_batch(leader.unwrap_or(id), vec![Input::Unreachable(id)]),
         }
     }

@@ -137,7 +137,7 @@ impl ResourceLimit {
         let own = (self.counter)(&usage.0);
         let fits =
             |had: usize| (had == 0 || had + need <= self.per_connection).then_some(had + need);
-        own.fetch_update(SeqCst, SeqCst, fits).map_err(|_| {
+        own.try_update(SeqCst, SeqCst, fits).map_err(|_| {
             busy(&format!(
                 "this connection has reached its share of {} ({}); use more connections",
                 self.name, self.per_connection

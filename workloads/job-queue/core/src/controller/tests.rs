@@ -376,7 +376,7 @@ fn concurrent_callers_share_a_commit_and_wait_at_most_4_ms_for_it() {
 fn store_with_worker() -> MapStore {
     use sha2::{Digest, Sha256};
     let worker = json!({
-        "pool": "w", "ordinal": 0, "session": format!("{:x}", Sha256::digest([1; 16])), "capacity": { "cpu": 1 },
+        "pool": "w", "ordinal": 0, "session": quorate_job_queue_formats::files::hex(&Sha256::digest([1; 16])), "capacity": { "cpu": 1 },
         "address": "127.0.0.1", "leaseMs": 9000, "isDraining": false,
     });
     let store = MapStore::default();

@@ -1,5 +1,6 @@
 //! Admits jobs, and carries out what users and timers do to them.
 
+use quorate_job_queue_formats::files::hex;
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 
@@ -17,7 +18,7 @@ pub(super) const MAX_TENANT_BYTES: usize = 128 << 20;
 const MAX_KEY_BYTES: usize = 256;
 
 pub(super) fn digest(bytes: &[u8]) -> String {
-    format!("{:x}", Sha256::digest(bytes))
+    hex(&Sha256::digest(bytes))
 }
 
 fn initial_state(job: &Job) -> JobState {

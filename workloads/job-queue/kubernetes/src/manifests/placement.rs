@@ -38,7 +38,8 @@ pub(super) fn add_placement(pod: &mut Value, template: &PodTemplate<'_>) {
     ] {
         let Some(group) = group else { continue };
         // Not every group name is a valid label value.
-        let value = format!("{:.32x}", Sha256::digest(group));
+        let digest = &Sha256::digest(group)[..16];
+        let value = String::from_iter(digest.iter().map(|byte| format!("{byte:02x}")));
         pod["metadata"]["labels"][label] = json!(value);
         if template.binding != Binding::Direct {
             pod["spec"]["affinity"][field][REQUIRED] = json!([{

@@ -160,7 +160,7 @@ mod tests {
             assert_eq!(recipients(&all, &again, 3, shard_key), ["a-2"]);
             let id = all.id("a-2").unwrap();
             let returning = RingChange::after_restart(&id, &all);
-            let others = Some(owner).filter(|_| !moves);
+            let others = (!moves).then_some(owner);
             assert_eq!(returning.recipients(2, shard_key), Vec::from_iter(others));
             assert!(returning.recipients(3, shard_key).is_empty());
         }

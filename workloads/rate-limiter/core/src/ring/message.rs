@@ -269,7 +269,7 @@ mod tests {
                 delay: 7,
                 source: [Source::Counter, Source::InDoubt(9)][op.descriptor % 2],
             });
-            let op_results = Some(op_results.collect()).filter(|_| number % 2 == 0);
+            let op_results = (number % 2 == 0).then(|| op_results.collect());
             let op_results = op_results.ok_or_else(|| Ring {
                 version: number,
                 members: (0..number % 4).map(|it| (format!("a-{it}"), number ^ it)).collect(),

@@ -29,7 +29,7 @@ pub(super) fn call(function: F, document: &str, path: &[&Value]) -> Result {
 
 pub(super) fn object(values: &[Value]) -> Result {
     let (mut members, mut size) = (BTreeMap::new(), 0);
-    for member in values[1..].chunks_exact(3) {
+    for member in values[1..].as_chunks::<3>().0 {
         let json = match member[1].as_str() {
             None if values[0] == Value::Bool(true) => continue,
             None => "null".to_owned(),

@@ -136,9 +136,9 @@ fn call(function: F, args: &[Expr], result: &DataType, row: &[Value], clock: Clo
             outcome
         }
         F::Case => {
-            for branch in args.chunks_exact(2) {
-                if is_true(&branch[0], row, clock)? {
-                    return evaluate(&branch[1], row, clock);
+            for [when, then] in args.as_chunks().0 {
+                if is_true(when, row, clock)? {
+                    return evaluate(then, row, clock);
                 }
             }
             arg(args.len() - 1)?.into_owned()
@@ -231,7 +231,9 @@ fn strict(function: F, values: &[&Value], args: &[Expr], result: &DataType) -> R
         }
         F::Element if is_map => {
             let entry = list(first)
-                .chunks_exact(2)
+                .as_chunks::<2>()
+                .0
+                .iter()
                 .find(|entry| entry[0] == *values[1]);
             entry.map_or(Value::Null, |entry| entry[1].clone())
         }
@@ -296,7 +298,9 @@ fn equal(a: &Value, b: &Value) -> bool {
 /// A map of alternating keys and values. Keys are sorted, so that equal maps are equal values.
 fn map(entries: &[Value]) -> Value {
     let sorted: BTreeMap<_, _> = entries
-        .chunks_exact(2)
+        .as_chunks::<2>()
+        .0
+        .iter()
         .map(|entry| (&entry[0], &entry[1]))
         .collect();
     Value::List(

@@ -17,7 +17,7 @@ const VERSIONS: &str = "CREATE VIEW versions AS SELECT k, v, s, d, ts
 /// Installs DuckDB once, runs a JSON array of scripts, and prints the sorted rows of each.
 const ORACLE: &str = r#"
 import json, os, pathlib, subprocess, sys, tempfile
-folder = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or "~/.cache", "quorate/tools/duckdb-2.0.1").expanduser()
+folder = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or "~/.cache", "quorate/tools", sys.implementation.cache_tag, "duckdb-2.0.1").expanduser()
 if not folder.exists():
     folder.parent.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=folder.parent) as new:

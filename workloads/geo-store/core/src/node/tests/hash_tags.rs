@@ -220,8 +220,8 @@ fn nothing_moves_until_every_member_is_upgraded_and_allows_it() {
     cluster.wait(3000);
     cluster.allow([2]);
     cluster.isolated = vec![2];
-    for at in 0..2 {
-        cluster.nodes[at].0.peers[1].report.migration = None;
+    for (node, _) in &mut cluster.nodes[..2] {
+        node.peers[1].report.migration = None;
     }
     cluster.nodes[2].0.peers[0].report.migration = None;
     cluster.wait(1000);
