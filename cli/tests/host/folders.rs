@@ -75,7 +75,12 @@ fn up_exits_when_its_folder_is_moved() {
     fs::create_dir(&first).unwrap();
     assert!(!host.wait_up().success());
     assert!(members.iter().all(|(_, pid)| !is_alive(*pid)));
-    assert_eq!(fs::read_dir(&first).unwrap().count(), 0);
+    let written = Command::new("find")
+        .arg(&first)
+        .args(["-mindepth", "1"])
+        .output()
+        .unwrap();
+    assert_eq!(String::from_utf8_lossy(&written.stdout), "");
     assert!(
         host.up_output().contains("was moved"),
         "{}",

@@ -256,6 +256,8 @@ fn publish_names(node: &Node) -> anyhow::Result<()> {
     for service in node.store.list_as::<Service>("services", None) {
         names.extend(names_of(&service, &pods));
     }
+    // The folder may have moved while the other controllers ran.
+    node.store.check_not_moved()?;
     if node.hosts.replace(names.clone()) {
         let lines: String = names
             .iter()

@@ -66,6 +66,10 @@ pub(crate) fn walk(
                     .unwrap_or(&root)
                     .strip_prefix(&root)?
                     .to_owned();
+                // The walker returns a link before it finds that it is a cycle.
+                if error.loop_ancestor().is_some() {
+                    found.pop_if(|(link, _)| *link == name);
+                }
                 if is_wanted(&name) {
                     let cause = error
                         .into_io_error()
