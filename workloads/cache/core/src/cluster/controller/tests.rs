@@ -35,30 +35,37 @@ impl Fixture {
         Self::of(&["a", "b"], 1, false)
     }
 
-    /// These nodes in equal shards, with only the primaries in sync. The first is the active controller.
-    fn of(names: &[&str], shards: u32, is_persistent: bool) -> Self {
+    fn without_nodes(controller: &str, is_persistent: bool) -> Self {
         let settings = Settings {
-            group: vec![names[0].into()],
+            group: vec![controller.into()],
             is_persistent,
             ..Settings::default()
         };
         assert_eq!((settings.lease, settings.validate()), (LEASE, Ok(())));
         let mut fixture = Fixture {
-            controller: Controller::new(id(names[0]), settings, Duration::ZERO),
+            controller: Controller::new(id(controller), settings, Duration::ZERO),
             map: ClusterMap::default(),
             now: Duration::ZERO,
             responses: Vec::new(),
             reads: Vec::new(),
             answers_reads: true,
         };
-        fixture.step(Input::Leader(Some(names[0].into())));
-        for name in names {
-            let register = ControllerRequest::Register {
-                replaces: None,
-                endpoint: Endpoint::default(),
-            };
-            fixture.request(name, register);
-        }
+        fixture.step(Input::Leader(Some(controller.into())));
+        fixture
+    }
+
+    fn register(&mut self, name: &str) {
+        let register = ControllerRequest::Register {
+            replaces: None,
+            endpoint: Endpoint::default(),
+        };
+        self.request(name, register);
+    }
+
+    /// These nodes in equal shards, with only the primaries in sync. The first is the active controller.
+    fn of(names: &[&str], shards: u32, is_persistent: bool) -> Self {
+        let mut fixture = Self::without_nodes(names[0], is_persistent);
+        names.iter().for_each(|name| fixture.register(name));
         fixture.step(Input::Event(Event::SetLayout(Layout {
             generation: 1,
             shards,
@@ -412,5 +419,22 @@ fn a_failover_asks_the_candidates_for_their_positions_once() {
     let asked = fixture.responses.iter().filter_map(|(to, response)| {
         matches!(response, ControllerResponse::ReportPosition).then_some(&**to)
     });
-    assert_eq!(Vec::from_iter(asked), ["b"]);
+    assert_eq!(Vec::from_iter(asked), ["a", "b"]);
+}
+
+#[test]
+fn shards_are_created_without_a_missing_node_only_late_and_without_persistence() {
+    for is_persistent in [false, true] {
+        let mut fixture = Fixture::without_nodes("a", is_persistent);
+        fixture.register("a");
+        fixture.step(Input::Event(Event::SetLayout(Layout {
+            generation: 1,
+            shards: 1,
+            replicas: 1,
+        })));
+        fixture.wait(Settings::default().bootstrap_wait - Duration::from_millis(1));
+        assert!(fixture.map.shards.is_empty());
+        fixture.wait(Duration::from_millis(1));
+        assert_eq!(fixture.map.shards.is_empty(), is_persistent);
+    }
 }

@@ -190,3 +190,44 @@ fn a_copy_of_one_large_collection_continues_after_its_source_was_silent() {
     assert_eq!(b.anti_entropy_full_transfers, 1);
     assert!(b.anti_entropy_bytes < stored * 5 / 4, "{b:?} of {stored}");
 }
+
+#[test]
+fn adjacent_leaves_are_requested_as_one_range() {
+    let mut cluster = Cluster::with_old_data();
+    cluster.miss_writes();
+    cluster.isolated.clear();
+    cluster.is_lost = |_, it| matches!(it, Message::Deltas(_) | Message::PageRequest(_));
+    cluster.wait(2500);
+    let ranges =
+        cluster
+            .lost
+            .iter()
+            .find_map(|bytes| match message::decode(bytes.clone())?.message? {
+                Message::PageRequest(request) => Some(request.ranges.len()),
+                _ => None,
+            });
+    assert_eq!(ranges, Some(1));
+}
+
+#[test]
+fn a_request_is_repeated_only_to_a_connected_source() {
+    for is_connected in [true, false] {
+        let mut cluster = Cluster::start();
+        cluster.is_lost = |_, it| matches!(it, Message::Deltas(_) | Message::TreeRequest(_));
+        cluster.write(0, WriteLevel::One, set("v"));
+        while cluster.nodes[2].0.state(0).exchange.is_none() {
+            cluster.advance();
+        }
+        if !is_connected {
+            cluster.isolated = vec![0];
+            cluster.wait(0);
+            cluster.step(2, Input::Disconnected(cluster.id(0)));
+        }
+        cluster.lost.clear();
+        cluster.wait(1500);
+        let mut lost = cluster.lost.iter().cloned().filter_map(message::decode);
+        let is_repeated =
+            lost.any(|it| it.ordinal == 2 && matches!(it.message, Some(Message::TreeRequest(_))));
+        assert_eq!(is_repeated, is_connected);
+    }
+}
