@@ -9,7 +9,7 @@ quorate_packages g++-aarch64-linux-gnu qemu-user-static
 (
   options=()
   if [ ! -d "$(rustc --print target-libdir --target $target)" ]; then
-    # Without `rustup target add`. conda-forge's compiler is one release older than ours.
+    # Without `rustup target add`. conda-forge's compiler is older than ours.
     [ -x "$folder/rust/bin/cargo" ] || micromamba create --quiet --yes --override-channels --channel conda-forge \
       --prefix "$folder/rust" rust=1.94.0 rust-std-$target=1.94.0
     export RUSTC="$folder/rust/bin/rustc" RUSTC_WORKSPACE_WRAPPER="$folder/wrapper"
