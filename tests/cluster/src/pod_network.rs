@@ -66,7 +66,7 @@ pub fn image(name: &str, binary: &Path) -> Result<Image> {
     let mut libraries = Vec::new();
     for path in program::libraries(binary)? {
         let content = std::fs::read(&path)?;
-        libraries.push(executable(path, content));
+        libraries.push(executable(program::path_in_image(&path), content));
     }
     let path = Path::new(PROGRAMS).join(NAME);
     Ok(Image {

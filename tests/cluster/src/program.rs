@@ -24,7 +24,7 @@ fn strip(program: &Path, flag: &str) -> Result<Vec<u8>> {
     Ok(std::fs::read(to)?)
 }
 
-/// Loader and libraries, where the loader will look for them.
+/// The loader and the libraries, as paths on this machine.
 pub fn libraries(program: &Path) -> Result<BTreeSet<PathBuf>> {
     match tool::run("ldd", &[&program.display().to_string()]) {
         Ok(listed) => parse(&listed),
@@ -32,6 +32,18 @@ pub fn libraries(program: &Path) -> Result<BTreeSet<PathBuf>> {
             Ok(BTreeSet::new())
         }
         Err(error) => Err(error),
+    }
+}
+
+/// Where the loader finds a library in an image. An image has no `ld.so.cache`, so a library from a folder such as `/opt/gcc/lib`
+/// moves to one that the loader always searches.
+pub fn path_in_image(library: &Path) -> PathBuf {
+    let is_searched = ["/lib", "/lib64", "/usr/lib", "/usr/lib64"]
+        .iter()
+        .any(|folder| library.starts_with(folder));
+    match library.file_name() {
+        Some(name) if !is_searched => Path::new("/usr/lib").join(name),
+        _ => library.to_owned(),
     }
 }
 
@@ -67,6 +79,19 @@ mod tests {
             expected.map(PathBuf::from).into_iter().collect()
         );
         assert!(parse("\tstatically linked\n").unwrap().is_empty());
+    }
+
+    #[test]
+    fn a_library_outside_the_system_folders_moves_into_them() {
+        for (library, expected) in [
+            (
+                "/lib/x86_64-linux-gnu/libm.so.6",
+                "/lib/x86_64-linux-gnu/libm.so.6",
+            ),
+            ("/opt/gcc/lib/libgcc_s.so.1", "/usr/lib/libgcc_s.so.1"),
+        ] {
+            assert_eq!(path_in_image(Path::new(library)), Path::new(expected));
+        }
     }
 
     #[test]

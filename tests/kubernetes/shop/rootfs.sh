@@ -5,8 +5,9 @@ requirements="$(dirname "$0")/../../../examples/shop/requirements.txt"
 key=$(cat "$0" "$requirements" | sha256sum | cut -c -8)
 folder="${XDG_CACHE_HOME:-$HOME/.cache}/quorate/tools/rootfs-$1-$key"
 
+# An image has no ld.so.cache, so only libraries in the loader's own folders count.
 add_libraries() { # programs...
-  ldd "$@" | grep -oP '\s\K/\S+' | grep -v "^$root" | sort -u | xargs cp -L --parents -t "$root"
+  LD_LIBRARY_PATH="/usr/lib/$(uname -m)-linux-gnu" ldd "$@" | grep -oP '\s\K/\S+' | grep -v "^$root" | sort -u | xargs cp -L --parents -t "$root"
 }
 
 # Debian's interpreter, with the shop's packages.

@@ -179,7 +179,7 @@ impl BuildImage {
             layers[0].push(File {
                 content: std::fs::read(&path)?,
                 mode: 0o755,
-                path,
+                path: program::path_in_image(&path),
             });
         }
         let mut image = Image {
