@@ -41,7 +41,7 @@ fn python_tools() -> Result<PathBuf> {
     cached(
         "dynamodb-python-1",
         "python3 -m pip install -q --target python 'moto[dynamodb]==5.2.5' boto3==1.45.10 \
-           botocore==1.45.10 pytest==9.2.0 freezegun==1.5.5 awscli==1.46.3 pynamodb==6.1.0
+           botocore==1.45.10 pytest==9.2.0 freezegun==1.5.5 awscli==1.46.3 pynamodb==6.1.0 flask flask-cors
          python3 -m pip download -q --no-deps --no-binary moto moto==5.2.5
          tar -xf moto-5.2.5.tar.gz --strip-components 1 moto-5.2.5/{tests,setup.cfg}",
     )

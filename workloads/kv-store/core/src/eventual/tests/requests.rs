@@ -271,7 +271,10 @@ fn a_replica_withholds_a_value_that_exceeds_the_bound() {
 
 #[test]
 fn a_read_without_enough_replicas_fails_at_the_request_timeout() {
-    let mut cluster = Cluster::new(without_repair());
+    let mut cluster = Cluster::new(EventualConfig {
+        retry_interval: NEVER,
+        ..without_repair()
+    });
     cluster.isolate(&[1, 2]);
     let started = cluster.members[0].ctx.now;
     let (key, level) = (key("k"), ReadLevel::Eventual { r: 2 });
