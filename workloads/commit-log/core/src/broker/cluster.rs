@@ -11,7 +11,7 @@ use crate::Millis;
 use crate::clients::RequestContext;
 use crate::cluster::{
     AllocateProducerIds, ClusterMetadata, Command, ControllerHint, Envelope, Message, Outcome,
-    ReplicaFailed,
+    PartitionId, ReplicaFailed,
 };
 use crate::internal_apis::{PauseRequest, PauseResponse};
 use crate::lifecycle::BrokerLifecycle;
@@ -237,6 +237,7 @@ impl Broker {
                 self.reconcile_replicas(now);
             }
             self.report_failed_replicas(now);
+            self.hand_over_full_partitions(now);
         }
     }
 
@@ -266,12 +267,7 @@ impl Broker {
     /// replicated again.
     fn report_failed_replicas(&mut self, now: Millis) {
         for id in self.replicas.take_failed_replicas() {
-            let report = Command::ReplicaFailed(ReplicaFailed {
-                topic: id.topic,
-                index: id.index,
-                broker: self.settings.broker,
-                session: self.lifecycle.session(),
-            });
+            let report = self.leave_isr(id);
             let then = move |broker: &mut Broker, outcomes: Option<Vec<Outcome>>, now| {
                 let outcome = outcomes.and_then(|mut outcomes| outcomes.pop());
                 let may_reset = outcome.is_some_and(|outcome| outcome.has_changed_partition());
@@ -281,6 +277,24 @@ impl Broker {
             };
             self.call_controller(vec![report], now, Box::new(then));
         }
+    }
+
+    /// Lets another replica lead where the volume has no room for producers. The log stays, and rejoins the ISR if it keeps up.
+    fn hand_over_full_partitions(&mut self, now: Millis) {
+        let full = self.replicas.take_handovers(now);
+        if !full.is_empty() {
+            let commands = full.into_iter().map(|id| self.leave_isr(id)).collect();
+            self.channel.notify_controller(commands);
+        }
+    }
+
+    fn leave_isr(&self, id: PartitionId) -> Command {
+        Command::ReplicaFailed(ReplicaFailed {
+            topic: id.topic,
+            index: id.index,
+            broker: self.settings.broker,
+            session: self.lifecycle.session(),
+        })
     }
 }
 

@@ -222,6 +222,11 @@ impl LeaderState {
         self.isr.iter().chain(joining).map(flushed).min()?
     }
 
+    /// Whether the ISR would keep its minimum size without this broker.
+    pub fn has_min_isr_without_leader(&self) -> bool {
+        self.isr.len() > self.min_isr.max(1)
+    }
+
     /// Whether an ISR change must first clear the ELR and the unverified set.
     pub fn has_candidates_outside_isr(&self) -> bool {
         self.has_candidates_outside_isr

@@ -167,6 +167,15 @@ impl Partition {
         true
     }
 
+    /// Whether it leads, and the rest of the ISR has all its records and could accept writes without it.
+    pub fn can_hand_over(&self) -> bool {
+        let (Ok(lead), Ok(log)) = (self.leader_state(), &self.log) else {
+            return false;
+        };
+        let committed = self.high_watermark().unwrap_or(self.committed_end);
+        lead.has_min_isr_without_leader() && committed == log.end_offset()
+    }
+
     /// Gives up the leader or follower role.
     pub fn resign(&mut self) {
         self.role = Role::Idle;

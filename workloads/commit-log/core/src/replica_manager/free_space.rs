@@ -1,12 +1,15 @@
 //! Keeps records from filling the volume. Retention, topic deletion and recovery must write small files before they can free any
 //! space, and so must the metadata group.
 
+use std::collections::BTreeSet;
+
 use quorate_kafka::{Batch, ErrorCode};
 use quorate_store::Disk;
 
 use super::ReplicaManager;
-use crate::cluster::{PartitionData, ReplicaAction};
-use crate::internal_topics;
+use crate::cluster::{PartitionData, PartitionId, ReplicaAction};
+use crate::partition::Partition;
+use crate::{Millis, internal_topics};
 
 /// The free bytes that an append must leave. Followers get more room than producers, so that they can copy what their leader has
 /// accepted. Internal topics and transaction markers get the most, so that consumers can commit
@@ -17,12 +20,18 @@ pub const INTERNAL_RESERVE: u64 = 40 << 20;
 /// The free space is measured again after this many bytes, and after each tick.
 const MEASURE_INTERVAL_BYTES: u64 = 1 << 20;
 
+/// The least time between two handovers. If all volumes are full, leadership would otherwise move with every retry of a producer.
+const HANDOVER_INTERVAL: Millis = 30_000;
+
 /// An estimate of the volume's free space.
 pub struct FreeSpace {
     disk: Disk,
     measured: Option<u64>,
     /// The bytes taken since the measurement.
     taken: u64,
+    /// The partitions whose producers were refused since the last heartbeat.
+    pub refused: BTreeSet<PartitionId>,
+    next_handover: Millis,
 }
 
 impl FreeSpace {
@@ -31,6 +40,8 @@ impl FreeSpace {
             disk,
             measured: None,
             taken: 0,
+            refused: BTreeSet::new(),
+            next_handover: Millis::MIN,
         }
     }
 
@@ -60,6 +71,23 @@ impl FreeSpace {
 }
 
 impl ReplicaManager {
+    /// The partitions that should get another leader, because this one refuses producers for lack of space.
+    pub(crate) fn take_handovers(&mut self, now: Millis) -> BTreeSet<PartitionId> {
+        let mut refused = std::mem::take(&mut self.free_space.refused);
+        let is_due = now >= self.free_space.next_handover;
+        refused.retain(|id| {
+            is_due
+                && self
+                    .partitions
+                    .get(id)
+                    .is_some_and(Partition::can_hand_over)
+        });
+        if !refused.is_empty() {
+            self.free_space.next_handover = now + HANDOVER_INTERVAL;
+        }
+        refused
+    }
+
     /// Accounts for replicated batches, if they fit.
     pub(super) fn has_space_for(&mut self, data: &PartitionData) -> bool {
         let is_internal = || {

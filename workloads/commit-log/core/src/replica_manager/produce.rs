@@ -215,7 +215,11 @@ impl ReplicaManager {
             .free_space
             .take(records.len(), super::free_space::PRODUCER_RESERVE);
         let (id, partition) = self.partition(topic, batch.index)?;
-        partition.check_limits(records, clocks).and(fits)?;
+        partition.check_limits(records, clocks)?;
+        if let Err(error) = fits {
+            self.free_space.refused.insert(id);
+            return Err(error);
+        }
         let appended = partition.append(records, acks, now);
         let is_unflushed = partition.is_unflushed();
         self.on_append(id);

@@ -71,3 +71,24 @@ fn a_sole_replica_is_created_once_the_volume_has_room() {
     }
     assert!(failures > 0);
 }
+
+#[test]
+fn a_full_leader_hands_over_only_to_an_isr_that_has_its_records_and_can_accept_more() {
+    for (replicas, has_uncopied_record, leader) in [
+        (&[7, 8, 9][..], false, 8),
+        (&[7, 8, 9], true, 7),
+        (&[7], false, 7),
+    ] {
+        let mut lab = Harness::with_peers(&[replicas]);
+        let request = edited(produce("a", ProducerStamp::NONE), |it| it.acks = 1);
+        if has_uncopied_record {
+            lab.succeed(&request);
+        }
+        lab.disk.set_available(0);
+        lab.advance(1);
+        assert_eq!(lab.error(&request), ErrorCode::KAFKA_STORAGE_ERROR);
+        (0..2).for_each(|_| lab.advance(100));
+        let state = &lab.broker.cluster_metadata().topics["t"].partitions[0];
+        assert_eq!(state.leader, leader);
+    }
+}
