@@ -51,6 +51,9 @@ pub fn find_planted_bug<S: Simulation>(
         }
         match for_each_seed(arguments.seeds(), threads, &run) {
             (Some(Failure { seed, what }), tried) => {
+                if let Err(Failure { what, .. }) = run_seed::<S>(seed, false) {
+                    bail!("seed {seed} fails without {name} too: {what}");
+                }
                 println!("found {name:<34} in {tried:>5} seeds, by seed {seed}: {what}");
                 print_replay_command::<S>(name, seed);
                 recorded.set(name, seed);

@@ -254,8 +254,11 @@ impl World {
             };
             assert!(
                 is_complete,
-                "durability: on broker {at}, records are missing: {name}-{} is committed up to {end}, with {state:?}",
-                id.index
+                "durability: on broker {at}, records are missing: {name}-{} is committed up to {end}, with {state:?}; \
+                 its start, flushed and end offsets are {:?}, and its disk ends at {}",
+                id.index,
+                log.map(|log| (log.start_offset(), log.flushed(), log.end_offset())),
+                self.durable_end(at, id)
             );
             assert!(
                 log.is_none_or(|log| log.start_offset() >= committed.deleted_below),
