@@ -12,9 +12,9 @@ quorate_packages g++-aarch64-linux-gnu qemu-user-static
     # Without `rustup target add`. conda-forge's compiler is older than ours.
     [ -x "$folder/rust/bin/cargo" ] || micromamba create --quiet --yes --override-channels --channel conda-forge \
       --prefix "$folder/rust" rust=1.94.0 rust-std-$target=1.94.0
-    export RUSTC="$folder/rust/bin/rustc" RUSTC_WORKSPACE_WRAPPER="$folder/wrapper"
-    # Our crates use a feature that was still unstable in that release.
-    printf '%s\n' '#!/usr/bin/env bash' 'RUSTC_BOOTSTRAP=1 exec "$@" -Zcrate-attr="feature(if_let_guard)"' >"$folder/wrapper"
+    export RUSTC="$folder/rust/bin/rustc" RUSTC_WRAPPER="$folder/wrapper"
+    # These features were still unstable in that release.
+    printf '%s\n' '#!/usr/bin/env bash' 'RUSTC_BOOTSTRAP=1 exec "$@" -Zcrate-attr="feature(atomic_try_update,cfg_select,if_let_guard,ptr_as_ref_unchecked)"' >"$folder/wrapper"
     chmod +x "$folder/wrapper"
     options=(--ignore-rust-version)
   fi

@@ -89,7 +89,7 @@ impl Pool {
             let works = cluster
                 .processes
                 .get(&pod)
-                .is_some_and(|it| it.running && it.version != BROKEN);
+                .is_some_and(|it| it.version != BROKEN);
             if works && self.checker.is_wanted(&pod) && !self.members.is_grouped(&pod) {
                 return Err(format!("{pod} is scaled in, though it is wanted and works"));
             }
