@@ -9,10 +9,8 @@ use rcgen::{
 };
 use serde_json::json;
 
-use super::addresses::{API_SERVICE, HOST, Node};
+use super::addresses::{API_PORT, IpFamily, Node};
 use super::paths::{ClusterPaths, write};
-
-pub const API: &str = "https://198.18.255.1:6443";
 
 /// Users with a certificate and a kubeconfig, and the group that gives them their rights.
 const USERS: [(&str, &str, &str); 6] = [
@@ -25,7 +23,7 @@ const USERS: [(&str, &str, &str); 6] = [
 ];
 
 /// Writes all certificates, and a kubeconfig for each user and node.
-pub fn write_all(paths: &ClusterPaths) -> Result<()> {
+pub fn write_all(paths: &ClusterPaths, family: IpFamily) -> Result<()> {
     let folder = paths.certificates();
     let mut params = named("quorate cluster", "")?;
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -42,8 +40,8 @@ pub fn write_all(paths: &ClusterPaths) -> Result<()> {
     write(&folder.join("accounts.pub"), accounts.public_key_pem())?;
 
     let api = [
-        HOST.to_string(),
-        API_SERVICE.to_string(),
+        family.host().to_string(),
+        family.api_service().to_string(),
         "kubernetes".into(),
         "kubernetes.default".into(),
         "kubernetes.default.svc".into(),
@@ -63,13 +61,13 @@ pub fn write_all(paths: &ClusterPaths) -> Result<()> {
         sign(&authority, &folder, user, name, group, &[])?;
         write(
             &paths.kubeconfig(user),
-            kubeconfig(&folder, user).to_string(),
+            kubeconfig(&folder, user, family).to_string(),
         )?;
     }
     for node in Node::ALL {
         let user = node.to_string();
         let name = format!("system:node:{node}");
-        let addresses = [node.address().to_string()];
+        let addresses = [node.address(family).to_string()];
         sign(
             &authority,
             &folder,
@@ -80,7 +78,7 @@ pub fn write_all(paths: &ClusterPaths) -> Result<()> {
         )?;
         write(
             &paths.kubeconfig(&user),
-            kubeconfig(&folder, &user).to_string(),
+            kubeconfig(&folder, &user, family).to_string(),
         )?;
     }
     Ok(())
@@ -118,13 +116,13 @@ fn sign(
     write(&folder.join(format!("{file}.key")), key.serialize_pem())
 }
 
-fn kubeconfig(folder: &Path, user: &str) -> serde_json::Value {
+fn kubeconfig(folder: &Path, user: &str, family: IpFamily) -> serde_json::Value {
     let file = |name: String| folder.join(name);
     json!({
         "apiVersion": "v1",
         "kind": "Config",
         "clusters": [{"name": "quorate", "cluster": {
-            "server": API,
+            "server": family.host_url("https", API_PORT),
             "certificate-authority": file("ca.crt".into()),
         }}],
         "users": [{"name": user, "user": {
@@ -142,12 +140,18 @@ mod tests {
 
     #[test]
     fn the_server_that_kubeconfigs_name_is_the_host() {
-        assert!(API.contains(&HOST.to_string()));
+        for (family, expected) in [
+            (IpFamily::Ipv4, "https://198.18.255.1:6443"),
+            (IpFamily::Ipv6, "https://[2001:2:0:ff::1]:6443"),
+        ] {
+            let config = kubeconfig(Path::new("/c"), "admin", family);
+            assert_eq!(config["clusters"][0]["cluster"]["server"], expected);
+        }
     }
 
     #[test]
     fn a_kubeconfig_names_its_users_certificate() {
-        let config = kubeconfig(Path::new("/c"), "admin");
+        let config = kubeconfig(Path::new("/c"), "admin", IpFamily::Ipv4);
         assert_eq!(config["users"][0]["user"]["client-key"], "/c/admin.key");
     }
 }

@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::addresses::{HOST, SERVICES};
+use super::addresses::{API_PORT, IpFamily};
 use super::build::Binaries;
 use super::paths::{ClusterPaths, write};
 use super::pod_network::Network;
@@ -36,6 +36,10 @@ pub struct Options {
     #[arg(long, env = "QUORATE_TEST_ON_QUORATE")]
     #[serde(default)]
     pub on_quorate: bool,
+    /// The only IP family of the nodes, pods and Services.
+    #[arg(long, value_enum, default_value_t)]
+    #[serde(default)]
+    pub ip_family: IpFamily,
     /// The pod network.
     #[arg(
         long,
@@ -76,6 +80,7 @@ impl Options {
             enforce_owner_references: self.enforce_owner_references,
             minimal: self.minimal,
             on_quorate: self.on_quorate,
+            ip_family: self.ip_family,
             network: self.network,
             net_binary: found(&self.net_binary)?,
             cni: found(&self.cni)?,
@@ -114,7 +119,7 @@ pub fn start_api(paths: &ClusterPaths, binaries: &Binaries, options: &Options) -
             &binaries.path("etcd")?,
             &etcd(paths, options),
         )?;
-        format!("http://{HOST}:2379")
+        options.ip_family.host_url("http", 2379)
     };
     process::start(
         paths,
@@ -147,14 +152,14 @@ pub fn start_rest(paths: &ClusterPaths, binaries: &Binaries, options: &Options) 
         }
         None => {
             let program = binaries.path("kube-scheduler")?;
-            let mut arguments = secured(paths, "scheduler");
+            let mut arguments = secured(paths, "scheduler", options.ip_family);
             // If the scheduler misses the event that makes a pod schedulable, it retries only after five minutes by default.
             arguments.push("--pod-max-in-unschedulable-pods-duration=5s".into());
             process::start(paths, "scheduler", &program, &arguments)?;
         }
     }
     let corefile = paths.state().join("Corefile");
-    write(&corefile, self::corefile(paths))?;
+    write(&corefile, self::corefile(paths, options.ip_family))?;
     let arguments = [format!("-conf={}", corefile.display())];
     process::start(paths, "coredns", &binaries.path("coredns")?, &arguments)?;
     let kubectl = binaries.path("kubectl")?.display().to_string();
@@ -165,8 +170,8 @@ pub fn start_rest(paths: &ClusterPaths, binaries: &Binaries, options: &Options) 
 }
 
 fn etcd(paths: &ClusterPaths, options: &Options) -> Vec<String> {
-    let clients = format!("http://{HOST}:2379");
-    let peers = format!("http://{HOST}:2380");
+    let clients = options.ip_family.host_url("http", 2379);
+    let peers = options.ip_family.host_url("http", 2380);
     vec![
         "--name=quorate".into(),
         format!("--data-dir={}", paths.state().join("etcd").display()),
@@ -186,12 +191,16 @@ fn apiserver(paths: &ClusterPaths, options: &Options, etcd_servers: &str) -> Vec
     };
     let certificates = paths.certificates();
     let file = |name: &str| certificates.join(name).display().to_string();
+    let host = options.ip_family.host();
     vec![
-        format!("--bind-address={HOST}"),
-        format!("--advertise-address={HOST}"),
-        "--secure-port=6443".into(),
+        format!("--bind-address={host}"),
+        format!("--advertise-address={host}"),
+        format!("--secure-port={API_PORT}"),
         format!("--etcd-servers={etcd_servers}"),
-        format!("--service-cluster-ip-range={SERVICES}"),
+        format!(
+            "--service-cluster-ip-range={}",
+            options.ip_family.services()
+        ),
         format!("--tls-cert-file={}", file("apiserver.crt")),
         format!("--tls-private-key-file={}", file("apiserver.key")),
         format!("--client-ca-file={}", file("ca.crt")),
@@ -246,7 +255,7 @@ fn audit_policy(options: &Options) -> serde_json::Value {
 fn controller_manager(paths: &ClusterPaths, options: &Options) -> Vec<String> {
     let certificates = paths.certificates();
     let file = |name: &str| certificates.join(name).display().to_string();
-    let mut arguments = secured(paths, "controller-manager");
+    let mut arguments = secured(paths, "controller-manager", options.ip_family);
     arguments.extend([
         "--use-service-account-credentials=true".into(),
         format!(
@@ -270,11 +279,11 @@ fn controller_manager(paths: &ClusterPaths, options: &Options) -> Vec<String> {
 }
 
 /// Flags shared by the control plane components that serve a port.
-fn secured(paths: &ClusterPaths, user: &str) -> Vec<String> {
+fn secured(paths: &ClusterPaths, user: &str, family: IpFamily) -> Vec<String> {
     let kubeconfig = paths.kubeconfig(user);
     let kubeconfig = kubeconfig.display();
     vec![
-        format!("--bind-address={HOST}"),
+        format!("--bind-address={}", family.host()),
         format!("--kubeconfig={kubeconfig}"),
         format!("--authentication-kubeconfig={kubeconfig}"),
         format!("--authorization-kubeconfig={kubeconfig}"),
@@ -285,9 +294,10 @@ fn secured(paths: &ClusterPaths, user: &str) -> Vec<String> {
 }
 
 /// A TTL of one second, so that a rescheduled pod is found at once.
-fn corefile(paths: &ClusterPaths) -> String {
+fn corefile(paths: &ClusterPaths, family: IpFamily) -> String {
     format!(
-        ".:53 {{\n  bind {HOST}\n  errors\n  kubernetes cluster.local in-addr.arpa ip6.arpa {{\n    kubeconfig {}\n    pods insecure\n    ttl 1\n  }}\n  cache 1\n}}\n",
+        ".:53 {{\n  bind {}\n  errors\n  kubernetes cluster.local in-addr.arpa ip6.arpa {{\n    kubeconfig {}\n    pods insecure\n    ttl 1\n  }}\n  cache 1\n}}\n",
+        family.host(),
         paths.kubeconfig("coredns").display()
     )
 }

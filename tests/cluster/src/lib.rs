@@ -31,7 +31,7 @@ use quorate_devtools::say::say;
 use quorate_devtools::shipped::Profile;
 use quorate_devtools::tool;
 
-use addresses::Node;
+use addresses::{IpFamily, Node};
 use build::Binaries;
 use control_plane::Options;
 use kubectl::Kubectl;
@@ -190,6 +190,10 @@ fn up(root: &Path, paths: &ClusterPaths, options: &Options) -> Result<()> {
         options.network.is_built_in() || options.cni.is_none() && options.service_proxy.is_none(),
         "--network quorate has its own plugin and proxy: omit --cni and --service-proxy"
     );
+    ensure!(
+        options.ip_family == IpFamily::Ipv4 || options.network == Network::Bridge,
+        "the pod network supports only IPv4: omit --network or --ip-family"
+    );
     let net_binary = match (options.network, &options.net_binary) {
         (Network::Bridge, None) => None,
         (Network::Bridge, Some(_)) => {
@@ -237,8 +241,8 @@ fn start(
     options: &Options,
     net_binary: Option<&Path>,
 ) -> Result<()> {
-    certificates::write_all(paths)?;
-    network::create(options.network)?;
+    certificates::write_all(paths, options.ip_family)?;
+    network::create(options.network, options.ip_family)?;
     control_plane::start_api(paths, binaries, options)?;
     node::write_pause(paths, binaries)?;
     let nodes: &[Node] = if options.minimal { &[] } else { &Node::ALL };

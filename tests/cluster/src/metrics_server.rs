@@ -6,8 +6,8 @@ use anyhow::{Context, Result};
 use quorate_devtools::say::say;
 use serde_json::json;
 
-use super::addresses::HOST;
 use super::build::{Binaries, binary};
+use super::control_plane::Options;
 use super::kubectl::Kubectl;
 use super::paths::ClusterPaths;
 use super::process;
@@ -21,8 +21,9 @@ pub fn install(root: &Path, paths: &ClusterPaths) -> Result<()> {
         .context("kubectl is not built: run `cargo xtask cluster build`")?;
     let kubectl = Kubectl::new(paths, &binaries)?;
     let kubeconfig = &kubectl.kubeconfig;
+    let host = Options::load(paths)?.ip_family.host();
     let arguments = [
-        format!("--bind-address={HOST}"),
+        format!("--bind-address={host}"),
         format!("--secure-port={PORT}"),
         format!("--cert-dir={}", paths.certificates().join(NAME).display()),
         format!("--kubeconfig={kubeconfig}"),
@@ -41,9 +42,9 @@ pub fn install(root: &Path, paths: &ClusterPaths) -> Result<()> {
         {
             "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice",
             "metadata": { "name": NAME, "namespace": "kube-system", "labels": { "kubernetes.io/service-name": NAME } },
-            "addressType": "IPv4",
+            "addressType": if host.is_ipv4() { "IPv4" } else { "IPv6" },
             "ports": [{ "name": "https", "port": PORT }],
-            "endpoints": [{ "addresses": [HOST.to_string()], "conditions": { "ready": true } }],
+            "endpoints": [{ "addresses": [host], "conditions": { "ready": true } }],
         },
         {
             "apiVersion": "apiregistration.k8s.io/v1", "kind": "APIService",

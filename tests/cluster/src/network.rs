@@ -1,31 +1,35 @@
 //! The network of the Kubernetes test cluster: a bridge on the host, a network namespace per node, and routes between their pods.
 
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use quorate_devtools::tool::run;
 
-use super::addresses::{BRIDGE, HOST, Node, RANGE};
+use super::addresses::{BRIDGE, IpFamily, Node};
 use super::pod_network::Network;
 
 const NAMESPACES: &str = "/run/netns";
 
 /// Creates the network.
-pub fn create(network: Network) -> Result<()> {
-    // First, so that packets to unassigned addresses never leave this machine.
-    ip(&format!("route replace unreachable {RANGE} metric 999"))?;
+pub fn create(network: Network, family: IpFamily) -> Result<()> {
+    // First, so that packets to unassigned addresses never leave this machine. The tests name IPv4
+    // addresses of the host, such as that of Prometheus, on a cluster of either family.
+    for range in [IpFamily::Ipv4.range(), family.range()] {
+        ip(&format!("route replace unreachable {range} metric 999"))?;
+    }
     // kube-proxy needs both, and the kernel does not load them on demand. A kernel with them built in may have no modprobe.
     _ = run("modprobe", &["--all", "nf_conntrack", "br_netfilter"]);
     ip(&format!("link add {BRIDGE} type bridge"))?;
-    ip(&format!("address add {HOST}/24 dev {BRIDGE}"))?;
+    ip(&add_address(family.host(), BRIDGE, family))?;
     ip(&format!("link set {BRIDGE} up"))?;
     for node in Node::ALL {
-        create_node(node, network)?;
+        create_node(node, network, family)?;
     }
     Ok(())
 }
 
-fn create_node(node: Node, network: Network) -> Result<()> {
+fn create_node(node: Node, network: Network, family: IpFamily) -> Result<()> {
     let (machine, link) = (node.machine(), node.link());
     ip(&format!("netns add {machine}"))?;
     ip(&format!(
@@ -33,22 +37,39 @@ fn create_node(node: Node, network: Network) -> Result<()> {
     ))?;
     ip(&format!("link set {link} master {BRIDGE} up"))?;
     ip(&format!("-n {machine} link set lo up"))?;
+    let address = node.address(family);
     ip(&format!(
-        "-n {machine} address add {}/24 dev eth0",
-        node.address()
+        "-n {machine} {}",
+        add_address(address, "eth0", family)
     ))?;
     ip(&format!("-n {machine} link set eth0 up"))?;
-    ip(&format!("-n {machine} route add default via {HOST}"))?;
+    ip(&format!(
+        "-n {machine} route add default via {}",
+        family.host()
+    ))?;
     let needs_route = |other: &Node| *other != node && network.is_built_in();
     for other in Node::ALL.into_iter().filter(needs_route) {
-        let (pods, via) = (other.pods(), other.address());
+        let (pods, via) = (other.pods(family), other.address(family));
         ip(&format!("-n {machine} route add {pods} via {via}"))?;
     }
-    ip(&format!("route add {} via {}", node.pods(), node.address()))?;
-    let forward = "echo 1 > /proc/sys/net/ipv4/ip_forward";
+    ip(&format!("route add {} via {address}", node.pods(family)))?;
+    let forward = match family {
+        IpFamily::Ipv4 => "echo 1 > /proc/sys/net/ipv4/ip_forward",
+        IpFamily::Ipv6 => "echo 1 > /proc/sys/net/ipv6/conf/all/forwarding",
+    };
     let net = format!("--net={}", namespace(node).display());
     run("nsenter", &[&net, "sh", "-c", forward])?;
     Ok(())
+}
+
+/// The arguments of `ip` that give a device an address in the bridge's subnet.
+fn add_address(address: IpAddr, device: &str, family: IpFamily) -> String {
+    // A server cannot bind an IPv6 address until duplicate address detection has finished.
+    let flags = if address.is_ipv6() { " nodad" } else { "" };
+    format!(
+        "address add {address}/{} dev {device}{flags}",
+        family.prefix_length()
+    )
 }
 
 /// Removes whatever exists of the network, except the unreachable route. Without it, a client that

@@ -8,7 +8,7 @@ use quorate_devtools::tool;
 use rustix::process::Pid;
 use serde_json::{Value, json};
 
-use super::addresses::{HOST, Node};
+use super::addresses::{IpFamily, Node};
 use super::archive::{File, Image};
 use super::build::Binaries;
 use super::cgroups;
@@ -59,7 +59,10 @@ pub fn start_runtime(paths: &ClusterPaths, node: Node, options: &Options) -> Res
     // A restored node keeps its file, to which quorate-net may have added itself.
     let pods = folder.join(CNI_CONF).join("10-pods.conflist");
     if options.network.is_built_in() && !pods.exists() {
-        write(&pods, cni(node, plugin_name(options)?).to_string())?;
+        write(
+            &pods,
+            cni(node, plugin_name(options)?, options.ip_family).to_string(),
+        )?;
     }
     let config = folder.join("containerd.toml");
     write(&config, containerd(&folder))?;
@@ -151,7 +154,7 @@ pub fn start_rest(
         &format!("--config={}", config.display()),
         &kubeconfig,
         &name,
-        &format!("--node-ip={}", node.address()),
+        &format!("--node-ip={}", node.address(options.ip_family)),
         &format!("--node-labels=topology.kubernetes.io/zone={}", node.zone()),
     ];
     start(paths, node, "kubelet", &line.map(String::as_str))?;
@@ -238,13 +241,13 @@ fn plugin_name(options: &Options) -> Result<&str> {
     name.with_context(|| format!("{} is not the path of a program", program.display()))
 }
 
-fn cni(node: Node, plugin: &str) -> Value {
+fn cni(node: Node, plugin: &str, family: IpFamily) -> Value {
     let mut pods = json!({
         "type": plugin,
         "ipam": {
             "type": "host-local",
-            "ranges": [[{"subnet": node.pods()}]],
-            "routes": [{"dst": "0.0.0.0/0"}],
+            "ranges": [[{"subnet": node.pods(family)}]],
+            "routes": [{"dst": family.everywhere()}],
         },
     });
     if plugin == "bridge" {
@@ -282,14 +285,14 @@ fn kubelet(paths: &ClusterPaths, node: Node, options: &Options) -> Value {
     json!({
         "apiVersion": "kubelet.config.k8s.io/v1beta1",
         "kind": "KubeletConfiguration",
-        "address": node.address(),
+        "address": node.address(options.ip_family),
         "authentication": {"x509": {"clientCAFile": file("ca.crt".into())}},
         "tlsCertFile": file(format!("{node}.crt")),
         "tlsPrivateKeyFile": file(format!("{node}.key")),
         "containerRuntimeEndpoint": "unix:///run/containerd/containerd.sock",
         "cgroupDriver": "cgroupfs",
         "cgroupRoot": format!("/{}", node.machine()),
-        "clusterDNS": [HOST],
+        "clusterDNS": [options.ip_family.host()],
         "clusterDomain": "cluster.local",
         // An empty file: pods must not use the host's DNS servers.
         "resolvConf": paths.node(node).join("resolv.conf"),
@@ -321,7 +324,7 @@ mod tests {
             ..Options::default()
         };
         let plugin = plugin_name(&options).unwrap();
-        let config = cni(Node::ALL[1], plugin);
+        let config = cni(Node::ALL[1], plugin, IpFamily::Ipv4);
         let pods = &config["plugins"][0];
         assert_eq!(pods["type"], "quorate-cni");
         assert_eq!(pods["ipam"]["ranges"][0][0]["subnet"], "198.18.2.0/24");
@@ -330,7 +333,7 @@ mod tests {
 
     #[test]
     fn the_bridge_is_a_gateway_without_masquerading() {
-        let config = cni(Node::ALL[0], "bridge");
+        let config = cni(Node::ALL[0], "bridge", IpFamily::Ipv4);
         assert_eq!(config["plugins"][0]["isGateway"], true);
         assert!(config["plugins"][0].get("ipMasq").is_none());
     }

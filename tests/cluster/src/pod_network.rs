@@ -8,10 +8,9 @@ use quorate_devtools::{tool, workspace};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::addresses::Node;
+use super::addresses::{API_PORT, IpFamily, Node};
 use super::archive::{File, Image, PROGRAMS};
 use super::build::Binaries;
-use super::certificates::API;
 use super::kubectl::Kubectl;
 use super::paths::{ClusterPaths, write};
 use super::{node, process, program};
@@ -95,14 +94,18 @@ pub(crate) fn install(
     for node in Node::ALL {
         node::load(paths, node, &archive)?;
         // The controller manager would assign the ranges in the order of registration.
-        let (name, patch) = (node.to_string(), json!({"spec": {"podCIDR": node.pods()}}));
+        let (name, patch) = (
+            node.to_string(),
+            json!({"spec": {"podCIDR": node.pods(IpFamily::Ipv4)}}),
+        );
         let line = ["patch", "node", &name, "--patch", &patch.to_string()];
         process::wait(&format!("the registration of {node}"), 60, || {
             Ok(kubectl.run(&line).is_ok())
         })?;
     }
     let values = format!(
-        "apiServer={API},policyOnly={},cniBinDir=/var/lib/{},cniConfDir=/var/lib/{}",
+        "apiServer={},policyOnly={},cniBinDir=/var/lib/{},cniConfDir=/var/lib/{}",
+        IpFamily::Ipv4.host_url("https", API_PORT),
         network.is_built_in(),
         node::CNI_BIN,
         node::CNI_CONF,

@@ -1,4 +1,4 @@
-//! Kubernetes tests of ordinary platform conditions: policies, quotas and backup tools.
+//! Kubernetes tests of ordinary platform conditions: policies, quotas, backup tools and IPv6.
 
 use std::process::Command;
 
@@ -9,7 +9,7 @@ use crate::analyses::{build_argo_rollouts, install_argo_rollouts};
 use crate::cluster::{Cluster, RunningCluster, lock_machine};
 use crate::install::{install_crds, install_operator_chart, path, start_cluster};
 use crate::network::client_tools;
-use crate::shop::images::load;
+use crate::shop::images::{self, load};
 
 /// Lists the controllers to do without, `gatekeeper` or `argo-rollouts`. Each takes minutes to build.
 const WITHOUT: &str = "QUORATE_TEST_WITHOUT";
@@ -32,10 +32,7 @@ fn the_production_manifests_serve_in_a_locked_down_namespace() -> Result<()> {
         settings.push(("GATEKEEPER", binary.display().to_string()));
         settings.push(("GATEKEEPER_SOURCES", sources));
     }
-    let clients = Image {
-        name: "quorate.local/clients:dev".into(),
-        ..client_tools()?
-    };
+    let clients = client_image()?;
     let cluster = RunningCluster::up_with(&["--network", "quorate", "--node-grace", "60"])?;
     load(&clients)?;
     install_crds(&cluster)?;
@@ -56,6 +53,28 @@ fn restores_refused_sizes_and_new_labels() -> Result<()> {
         let scripts = ["restored", "claims"];
         let threads = scripts.map(|name| scope.spawn(move || run_script(cluster, name, &[])));
         threads.into_iter().try_for_each(|it| it.join().unwrap())
+    })
+}
+
+#[test]
+#[ignore = "make soak PART=kubernetes/ipv6"]
+fn the_shop_and_every_kind_serve_on_an_ipv6_only_cluster() -> Result<()> {
+    let _lock = lock_machine();
+    // The images are built first, because that would starve a running cluster.
+    images::rootfs("python")?;
+    let clients = client_image()?;
+    let cluster = RunningCluster::up_with(&["--ip-family", "ipv6", "--node-grace", "60"])?;
+    load(&clients)?;
+    images::load_python()?;
+    install_crds(&cluster)?;
+    install_operator_chart(&cluster)?;
+    run_script(&cluster, "ipv6", &[("SHOP_IMAGE", images::PYTHON.into())])
+}
+
+fn client_image() -> Result<Image> {
+    Ok(Image {
+        name: "quorate.local/clients:dev".into(),
+        ..client_tools()?
     })
 }
 

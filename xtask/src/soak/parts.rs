@@ -196,6 +196,7 @@ pub const PARTS: &[Part] = &[
         step("waits", 9, Kubernetes("--ignored clusters_waits::")),
         step("cli", 6, Kubernetes("--ignored port_forwards:: diagnostics::")),
         step("guides", 4, Kubernetes("--ignored guides::")),
+        step("ipv6", 5, Kubernetes("--ignored serve_on_an_ipv6_only_cluster")),
         step("network", 38, Kubernetes("--ignored network::")),
     ] },
     Part { name: "gitops", about: "Helm, Argo CD, WebApp and the tutorial", steps: &[
