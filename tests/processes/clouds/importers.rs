@@ -49,8 +49,9 @@ fn an_import_reaches_its_source_through_a_proxy() -> Result<()> {
         ),
         ("none", kv, "https://source.test", "UnknownIssuer"),
     ] {
+        // A bundle in the user's environment would replace the system's CAs.
         let line = format!(
-            "env {variables} SSL_CERT_FILE={ca} python3 proxy.py quorate {command} {source}"
+            "env --unset=AWS_CA_BUNDLE {variables} SSL_CERT_FILE={ca} python3 proxy.py quorate {command} {source}"
         );
         host.fails(&line, expected)?;
     }

@@ -18,6 +18,8 @@ pub(super) fn connect(
     let builder = GoogleCloudStorageBuilder::new()
         .with_base_url(&bucket.url())
         .with_bucket_name(&bucket.bucket)
+        // Batches belong to the JSON API. An `endpoint` may serve only the XML API, which every other request uses.
+        .with_disable_bulk_delete(true)
         .with_retry(settings.retry())
         .with_http_connector(settings.transport());
     let template = builder.clone();

@@ -232,6 +232,17 @@ fn keys_and_workload_identity_never_stand_in_for_each_other() {
     }
 }
 
+#[tokio::test]
+async fn a_google_store_needs_only_the_xml_api_to_delete() {
+    let fake = FakeS3::start();
+    let key = json!({ "disable_oauth": true, "private_key": "", "private_key_id": "", "client_email": "" });
+    let credentials = variables(&[("GOOGLE_SERVICE_ACCOUNT_KEY", &key.to_string())]);
+    let bucket = Bucket::new(&on_loopback("gcs", fake.port), &credentials).unwrap();
+    bucket.delete("a").await.unwrap();
+    let methods = Vec::from_iter(fake.requests().into_iter().map(|it| it.method));
+    assert_eq!(methods, ["DELETE"]);
+}
+
 #[test]
 fn a_rotated_secret_applies_within_one_backup() {
     let (runtime, fake) = (tokio::runtime::Runtime::new().unwrap(), FakeS3::start());
