@@ -49,6 +49,23 @@ test "$(cat "$member/memory.max")" = $((300 << 20))
 cluster down
 test "$(cd /sys/fs/cgroup && echo */)" = quorate-init/
 
+step "the lab's faults take effect"
+# The verdict is `unknown`, and the command fails, if a fault had no effect.
+modprobe fuse
+cat >/scratch/plan.yaml <<END
+target: { kind: RaftCluster, spec: { members: 3 } }
+workload: register
+concurrency: 4
+rate: 10
+minOperations: 2
+duration: 60s
+nemeses:
+END
+for fault in kill pause partition cpu-pressure 'memory-pressure, size: 64Mi' 'disk-slow, delay: 1ms' power-loss; do
+  echo "  - { fault: $fault, nodes: follower, interval: 1s, duration: 4s, times: 1, awaitReady: true }"
+done >>/scratch/plan.yaml
+env --chdir=/scratch --unset=KUBECONFIG "$binaries/quorate" lab run plan.yaml
+
 step "jobs are held to their limits"
 # A worker creates cgroups only if it is alone in its own, as in a container. The other one samples its jobs' memory.
 mkdir /scratch/bin
