@@ -10,6 +10,7 @@ use quorate_plan::stateful_kinds;
 
 use crate::quick_starts::{self, user_path};
 use crate::test_lock::lock_machine;
+use crate::web_app::run_tutorial;
 
 #[test]
 #[ignore = "needs a release build: make soak PART=install/tarball"]
@@ -40,7 +41,8 @@ fn the_tarball_serves_every_kind_without_the_checkout() -> Result<()> {
         ensure!(top.join(&file).is_file(), "the tarball has no {file}");
     }
     run(shell(&repository()?, r#".ci/check-portable "$1"/bin/*"#).arg(&top))?;
-    check_installation(&top.join("bin"))
+    check_installation(&top.join("bin"))?;
+    run_tutorial(&top, &top.join("bin"))
 }
 
 #[test]

@@ -93,16 +93,21 @@ fn wait_for_greeting(host: &LocalHost, text: &str) -> Result<Vec<Value>> {
 #[ignore = "installs the shop's packages: make soak PART=gitops/tutorial"]
 fn the_tutorial_runs_as_written() -> Result<()> {
     let _lock = lock_machine();
-    let shop = Path::new("../examples/shop").canonicalize()?;
+    run_tutorial(Path::new(".."), quorate().parent().context("no folder")?)
+}
+
+/// Runs the tutorial of the repository or unpacked tarball at `root`, with the binaries in `bin`.
+pub fn run_tutorial(root: &Path, bin: &Path) -> Result<()> {
+    let shop = root.join("examples/shop").canonicalize()?;
     // The page runs without the variables that pip may need, so install the packages first.
     let install = format!(
         "{}/up --help >&2; echo ${{XDG_CACHE_HOME:-$HOME/.cache}}",
         shop.display()
     );
     let cache = crate::shell::run_shell(&shop, &[&install])?;
-    let page = std::fs::read_to_string("../docs/start/tutorial.md")?.replace(
+    let page = std::fs::read_to_string(root.join("docs/start/tutorial.md"))?.replace(
         "\nexamples/shop/",
         &format!("\nXDG_CACHE_HOME={} {}/", cache.trim(), shop.display()),
     );
-    run(&page, &user_path(quorate().parent().context("no folder")?))
+    run(&page, &user_path(bin))
 }

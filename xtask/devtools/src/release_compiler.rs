@@ -11,7 +11,7 @@ use anyhow::Result;
 use crate::say::say;
 use crate::{conda, target_folder};
 
-const GCC: &str = "14";
+const GCC: &str = "16";
 const GLIBC: &str = "2.28";
 
 /// Makes cargo compile and link with it, after installing it on first use.
