@@ -131,6 +131,9 @@ pub const BAD_CERTIFICATES: &str = "BadCertificates";
 /// The [`MemberProblem::code`] of a member whose certificates have expired, so that peers and clients reject it.
 pub const EXPIRED_CERTIFICATES: &str = "ExpiredCertificates";
 
+/// The [`MemberProblem::code`] of a member that cannot delete old log segments or checkpoint files.
+pub const RETENTION_FAILING: &str = "RetentionFailing";
+
 /// Why the latest attempt to connect to a peer failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]

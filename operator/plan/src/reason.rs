@@ -124,7 +124,7 @@ reasons! {
     pub(crate) RESTORE_FAILED = wire::RESTORE_FAILED,
     pub(crate) RESTORE_REFUSED = "RestoreRefused",
     pub(crate) RESTORE_UNCHECKED = "RestoreUnchecked",
-    pub(crate) RETENTION_FAILING = wire::commit_log::RETENTION_FAILING,
+    pub(crate) RETENTION_FAILING = wire::RETENTION_FAILING,
     pub(crate) ROLLED_BACK = "RolledBack",
     pub(crate) ROLLOUT_PAUSED = "RolloutPaused",
     pub(crate) SCALING = "Scaling",

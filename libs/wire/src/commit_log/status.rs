@@ -30,9 +30,6 @@ pub const DATA_OFFLINE: &str = "DataOffline";
 /// Problem code: a salvage has recently truncated a partition.
 pub const RECORDS_LOST: &str = "RecordsLost";
 
-/// Problem code: the old segments of a partition cannot be deleted.
-pub const RETENTION_FAILING: &str = "RetentionFailing";
-
 /// Problem code: new idempotent producers are refused, because active ones fill their memory.
 pub const PRODUCER_MEMORY_FULL: &str = "ProducerMemoryFull";
 

@@ -8,11 +8,11 @@ use quorate_server_base::health::StatusSource;
 use quorate_server_base::member_info::MemberInfo;
 use quorate_wire::commit_log::{
     CommitLogMemberStatus, DATA_OFFLINE, ISSUER_UNREACHABLE, PARTITIONS_UNREAD,
-    PRODUCER_MEMORY_FULL, RECORDS_LOST, RETENTION_FAILING, SCHEMAS_SKIPPED,
+    PRODUCER_MEMORY_FULL, RECORDS_LOST, SCHEMAS_SKIPPED,
 };
 use quorate_wire::{
-    DISK_FULL, LeadershipDeficit, MemberProblem, MemberState, MemberStatus, RecoveryProgress,
-    RestartBlocker, SummaryPair,
+    DISK_FULL, LeadershipDeficit, MemberProblem, MemberState, MemberStatus, RETENTION_FAILING,
+    RecoveryProgress, RestartBlocker, SummaryPair,
 };
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;

@@ -186,6 +186,8 @@ pub struct WorkerStatus {
     pub transfers: Transfers,
     /// The work on checkpoint files that recovery waits for.
     pub recovery: Vec<RecoveryProgress>,
+    /// Why it has been unable to delete old checkpoint files for a while.
+    pub cleanup_error: Option<String>,
 }
 
 /// What a worker has written to checkpoint files and loaded from them. Copies count once.

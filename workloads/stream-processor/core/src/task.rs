@@ -80,8 +80,8 @@ pub(crate) enum Outcome {
         failures: Vec<Unreadable>,
         damaged: Vec<String>,
     },
-    /// The names of the segments with missing files.
-    Cleaned(io::Result<Vec<String>>),
+    /// An error means that the files could not be listed.
+    Cleaned(io::Result<Cleanup>),
     Freed,
 }
 
@@ -188,7 +188,7 @@ impl Task {
             }
             Work::Cleanup { holder, earlier } => {
                 load::purge_dropped_slots(store, &metadata)?;
-                Outcome::Cleaned(holder.map_or(Ok(Vec::new()), |holder| {
+                Outcome::Cleaned(holder.map_or(Ok(Cleanup::default()), |holder| {
                     clean(checkpoints, &holder, &metadata, earlier.as_deref())
                 }))
             }
@@ -200,21 +200,35 @@ impl Task {
     }
 }
 
+/// What a cleanup of the checkpoint files has found.
+#[derive(Debug, Default)]
+pub(crate) struct Cleanup {
+    /// The names of the segments with missing files.
+    pub incomplete: Vec<String>,
+    /// The error at which the deletion of old files stopped.
+    pub delete_error: Option<io::Error>,
+}
+
 fn clean(
     checkpoints: &dyn CheckpointStore,
     holder: &String,
     metadata: &Metadata,
     earlier: Option<&Metadata>,
-) -> io::Result<Vec<String>> {
+) -> io::Result<Cleanup> {
     let files = BTreeSet::from_iter(checkpoints.list()?);
-    for file in earlier.iter().flat_map(|earlier| earlier.garbage(&files)) {
-        checkpoints.delete(file)?;
-    }
+    // A store that refuses deletions must not keep missing files from being found and repaired.
+    let delete_error = earlier
+        .iter()
+        .flat_map(|earlier| earlier.garbage(&files))
+        .find_map(|file| checkpoints.delete(file).err());
     let held = metadata
         .segments
         .iter()
         .filter(|segment| segment.holders.contains(holder));
     let incomplete =
         held.filter(|it| (0..it.files).any(|file| !files.contains(&it.file_name(file))));
-    Ok(incomplete.map(|segment| segment.name.clone()).collect())
+    Ok(Cleanup {
+        incomplete: incomplete.map(|segment| segment.name.clone()).collect(),
+        delete_error,
+    })
 }

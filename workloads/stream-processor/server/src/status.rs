@@ -5,7 +5,7 @@ use std::sync::Arc;
 use quorate_multi_raft::GroupStatusSource;
 use quorate_server_base::health::StatusSource;
 use quorate_wire::stream_processor::{JobStatus, StreamProcessorMemberStatus};
-use quorate_wire::{MemberState, MemberStatus, SummaryPair};
+use quorate_wire::{MemberProblem, MemberState, MemberStatus, RETENTION_FAILING, SummaryPair};
 use tokio::sync::watch;
 
 use crate::driver::WorkerView;
@@ -25,6 +25,12 @@ impl StatusSource for StatusReporter {
             .problems
             .extend(job.iter().flat_map(|it| it.problems.clone()));
         let worker = &self.worker.borrow().status;
+        if let Some(error) = &worker.cleanup_error {
+            status.problems.push(MemberProblem {
+                code: RETENTION_FAILING.into(),
+                message: error.clone(),
+            });
+        }
         status.recovery.extend_from_slice(&worker.recovery);
         status.summary = vec![
             SummaryPair::steady("key groups", u64::from(worker.key_groups)),

@@ -40,7 +40,7 @@ pub use validate::{ValidStreamProcessor, validate};
 const STARTUP_TIMEOUT_SECONDS: i32 = 600;
 
 /// The most severe first.
-const PROBLEMS: [Problem; 9] = [
+const PROBLEMS: [Problem; 10] = [
     problem(Reason::OUTPUT_AHEAD),
     problem(Reason::INCOMPATIBLE_SQL),
     problem(Reason::BAD_RECORD),
@@ -65,6 +65,10 @@ const PROBLEMS: [Problem; 9] = [
     },
     Problem {
         code: Reason::MANY_RECORDS_UNDECODABLE,
+        affects_readiness: false,
+    },
+    Problem {
+        code: Reason::RETENTION_FAILING,
         affects_readiness: false,
     },
 ];

@@ -25,12 +25,16 @@ pub trait CheckpointStore {
 
 /// A shared store in memory.
 #[derive(Debug, Default)]
-pub struct MemoryCheckpoints(Mutex<BTreeMap<String, Bytes>>);
+pub struct MemoryCheckpoints {
+    files: Mutex<BTreeMap<String, Bytes>>,
+    /// Makes every deletion fail, as in a bucket whose policy denies them.
+    pub refuses_deletions: bool,
+}
 
 impl MemoryCheckpoints {
     /// The files by name.
     pub fn files(&self) -> MutexGuard<'_, BTreeMap<String, Bytes>> {
-        self.0.lock().expect("no holder of the lock panics")
+        self.files.lock().expect("no holder of the lock panics")
     }
 }
 
@@ -52,6 +56,9 @@ impl CheckpointStore for MemoryCheckpoints {
     }
 
     fn delete(&self, name: &str) -> io::Result<()> {
+        if self.refuses_deletions {
+            return Err(io::ErrorKind::PermissionDenied.into());
+        }
         self.files().remove(name);
         Ok(())
     }

@@ -164,6 +164,37 @@ fn an_unreadable_checkpoint_stops_the_job_until_it_returns() {
 }
 
 #[test]
+fn refused_deletions_are_reported_while_missing_files_are_still_replaced() {
+    let error = |test: &TestCluster| test.cluster.worker(0).unwrap().status().cleanup_error;
+    let mut test = start(job(1));
+    test.cluster.checkpoints.refuses_deletions = true;
+    for _ in 0..10 {
+        add_round(&mut test);
+    }
+    assert_eq!(error(&test), None);
+    test.run_until(|it| error(it).is_some());
+    assert_eq!(
+        error(&test).unwrap(),
+        "cannot delete old checkpoint files: permission denied"
+    );
+
+    let lost = test.cluster.metadata().segments[0].clone();
+    test.cluster.checkpoints.files().remove(&lost.file_name(0));
+    test.run_until(|it| {
+        let segments = &it.cluster.metadata().segments;
+        segments.iter().all(|segment| segment.name != lost.name)
+    });
+    assert!(error(&test).is_some());
+
+    let kept = test.cluster.checkpoints.files().len();
+    test.cluster.checkpoints.refuses_deletions = false;
+    test.run_until(|it| error(it).is_none());
+    assert!(test.cluster.checkpoints.files().len() < kept);
+    test.restart(0);
+    assert_counts(&mut test, "counts", 11);
+}
+
+#[test]
 fn a_failed_member_waits_for_key_groups_unless_a_rebalance_is_requested() {
     let mut test = start(job(2));
     test.cluster.kill(1);

@@ -13,7 +13,10 @@ use crate::execution::Upload;
 use crate::group_set::GroupSet;
 use crate::metadata::{MERGE_LEVEL, Merge, Metadata, Segment};
 use crate::planted::planted;
-use crate::task::Work;
+use crate::task::{Cleanup, Work};
+
+/// The number of cleanups in a row that must fail before the status reports it.
+const MIN_CLEANUP_FAILURES: u32 = 3;
 
 /// A worker writes one base or merged delta at a time.
 #[derive(Default)]
@@ -42,6 +45,22 @@ pub struct Checkpoints {
     next_cleanup: Duration,
     /// The metadata at the previous cleanup. The delay lets running loads finish.
     cleaned: Option<Arc<Metadata>>,
+    /// Set while the latest cleanup has failed.
+    cleanup_failure: Option<CleanupFailure>,
+}
+
+struct CleanupFailure {
+    /// Number of failed cleanups in a row.
+    count: u32,
+    message: String,
+}
+
+impl Checkpoints {
+    /// Why old files stay in the store, once that has lasted.
+    pub fn lasting_cleanup_error(&self) -> Option<String> {
+        let failure = self.cleanup_failure.as_ref()?;
+        (failure.count >= MIN_CLEANUP_FAILURES).then(|| failure.message.clone())
+    }
 }
 
 impl Worker {
@@ -84,11 +103,21 @@ impl Worker {
         }
     }
 
-    pub(super) fn on_cleaned(&mut self, missing: std::io::Result<Vec<String>>) {
+    pub(super) fn on_cleaned(&mut self, result: std::io::Result<Cleanup>) {
         self.checkpoints.next_cleanup = self.now.monotonic + self.config.failure_timeout() * 2;
-        match missing {
-            Ok(missing) => self.checkpoints.damaged.extend(missing),
-            Err(error) => self.warn(format!("cannot delete old checkpoint files: {error}")),
+        let error = match result {
+            Ok(cleanup) => {
+                self.checkpoints.damaged.extend(cleanup.incomplete);
+                cleanup.delete_error
+            }
+            Err(error) => Some(error),
+        };
+        let earlier = self.checkpoints.cleanup_failure.take();
+        if let Some(error) = error {
+            let message = format!("cannot delete old checkpoint files: {error}");
+            self.warn(message.clone());
+            let count = earlier.map_or(0, |it| it.count).saturating_add(1);
+            self.checkpoints.cleanup_failure = Some(CleanupFailure { count, message });
         }
     }
 

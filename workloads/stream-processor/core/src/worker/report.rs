@@ -50,6 +50,7 @@ impl Worker {
             nodes: execution.map_or_else(Vec::new, Execution::node_statuses),
             transfers: self.transfers,
             recovery: self.recovery(owned),
+            cleanup_error: self.checkpoints.lasting_cleanup_error(),
         }
     }
 
