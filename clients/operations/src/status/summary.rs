@@ -44,6 +44,9 @@ pub fn backup(resource: &Value, now: Timestamp) -> String {
             );
         }
     }
+    if let Some(error) = status["retentionError"].as_str() {
+        line += &format!("; retention failed: {error}");
+    }
     line
 }
 
@@ -70,6 +73,14 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_failed_retention_is_shown() {
+        let time: Timestamp = "2026-01-01T00:00:00Z".parse().unwrap();
+        let status = json!({ "backups": [{ "name": "b", "time": time }], "retentionError": "403" });
+        let line = backup(&json!({ "status": { "backup": status } }), time);
+        assert!(line.ends_with("ago; retention failed: 403"), "{line}");
+    }
 
     #[test]
     fn a_failed_backup_is_shown_until_a_later_one_succeeds() {
