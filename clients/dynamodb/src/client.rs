@@ -11,6 +11,7 @@ use http::Request;
 use object_store::aws::{AwsAuthorizer, AwsCredential};
 use quorate_net_client::dialer::has_io_error;
 use quorate_net_client::retry::RetryTimer;
+use quorate_outbound::RequestSecrets;
 use serde_json::Value as Json;
 use url::{Position, Url};
 
@@ -189,6 +190,10 @@ impl Client {
             };
             let error = match result {
                 Ok(response) => return Ok(response),
+                // The Streams API may have a host of its own.
+                Err(error) if url != self.urls[index] => {
+                    error.context(format!("{operation} failed at {url}"))
+                }
                 Err(error) => error.context(format!("{operation} failed at {}", self.name)),
             };
             let is_final = error
@@ -204,6 +209,7 @@ impl Client {
     }
 
     async fn exchange(&self, index: usize, request: Request<Bytes>) -> Result<Json> {
+        let secrets = RequestSecrets::of(&request);
         let response = self.transport.send(request).await?;
         self.has_responded.set(true);
         self.rotation.on_response(index);
@@ -218,10 +224,11 @@ impl Client {
             is_transient: status.is_server_error()
                 || code.is_some_and(|it| THROTTLING_CODES.contains(&it)),
             code: code.map_or_else(|| status.to_string(), str::to_owned),
-            message: message
-                .or(code)
-                .unwrap_or("this is not a DynamoDB endpoint")
-                .into(),
+            message: secrets.redact(
+                message
+                    .or(code)
+                    .unwrap_or("this is not a DynamoDB endpoint"),
+            ),
         }
         .into())
     }

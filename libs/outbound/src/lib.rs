@@ -7,6 +7,7 @@
 
 mod connector;
 mod proxy;
+mod request_secrets;
 mod trust;
 mod verifier;
 
@@ -20,6 +21,7 @@ use tokio_rustls::client::TlsStream;
 
 pub use connector::HttpStream;
 pub use proxy::Proxies;
+pub use request_secrets::RequestSecrets;
 pub use trust::{Trust, client_config};
 
 /// The settings of a client of another system.

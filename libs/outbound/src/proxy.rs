@@ -116,7 +116,7 @@ impl Proxies {
             // The message omits the URL, which may have a password.
             Some(url) if !is_exempt => Proxy::parse(url)
                 .map(route)
-                .with_context(|| format!("{name} must be like http://[USER:PASSWORD@]HOST:PORT")),
+                .with_context(|| format!("{name} must be like http://[USER:PASSWORD@]HOST:PORT, with a percent-encoded password")),
             _ => Ok(Route::Direct),
         }
     }
@@ -149,12 +149,17 @@ struct Proxy {
 }
 
 impl Proxy {
-    fn parse(url: &str) -> Option<Self> {
-        let url = url
+    fn parse(text: &str) -> Option<Self> {
+        let url = text
             .parse::<Uri>()
             .ok()
             .filter(|url| matches!(url.scheme_str(), None | Some("http")))?;
         let (mut address, mut authorization) = (url.authority()?.as_str(), None);
+        // A `/`, `?` or `#` in the password ends the authority early. The part before it would
+        // then be resolved as the host, and shown in errors.
+        if address.matches('@').count() != text.matches('@').count() {
+            return None;
+        }
         if let Some((user, rest)) = address.rsplit_once('@') {
             let user = BASE64_STANDARD.encode(Vec::from_iter(percent_decode_str(user)));
             let mut value = HeaderValue::try_from(format!("Basic {user}")).ok()?;
@@ -206,6 +211,14 @@ mod tests {
                 "{exceptions} {host}"
             );
         }
-        assert!(route("socks5://proxy.test", "", "s3.test").is_err());
+        for proxy in [
+            "socks5://proxy.test",
+            "http://me:p@ss#word@proxy.test",
+            "http://me:123/456@proxy.test",
+            "http://me:123?456@proxy.test",
+        ] {
+            assert!(route(proxy, "", "s3.test").is_err(), "{proxy}");
+        }
+        assert!(route("http://me:p@ss%23word@proxy.test/", "", "s3.test").is_ok());
     }
 }

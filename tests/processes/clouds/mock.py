@@ -1,7 +1,8 @@
 """The clouds' identity services, and moto behind a check of the tokens that they have issued.
 
 moto also stands in for Google Cloud Storage, whose XML API follows S3's. Every token expires so
-soon that a client must renew it. Usage: mock.py HOST PORT
+soon that a client must renew it. Deletions are denied while the file `deny-deletions` exists.
+Usage: mock.py HOST PORT
 """
 
 import base64
@@ -9,6 +10,7 @@ import collections
 import datetime
 import json
 import logging
+import os
 import sys
 import time
 import uuid
@@ -84,6 +86,8 @@ def application(environ, start_response):
     token = presented_token(request)
     if token not in issuers:
         return Response("unknown credentials", 403)(environ, start_response)
+    if request.method == "DELETE" and os.path.exists("deny-deletions"):
+        return Response(f"{token} may not delete", 403)(environ, start_response)
     if "uploadId" in request.args:
         tokens_of_upload[request.args["uploadId"]].add(token)
     # moto takes a request without AWS's header as anonymous.

@@ -3,12 +3,13 @@
 mod importers;
 mod servers;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use quorate_backup::{BackupStore, Contents, StoreCredentials};
+use quorate_testkit::condition;
 use quorate_wire::BackupPart;
 use serde_json::json;
 
-use crate::local_host::LocalHost;
+use crate::local_host::{DEADLINE, LocalHost};
 use crate::stream_processor::storage::{SHARED_ONLY, SQL, survives};
 use servers::{Identity, Servers};
 
@@ -125,4 +126,34 @@ fn checkpoints_return_from_each_store() -> Result<()> {
         host.delete_with_data()?;
     }
     Ok(())
+}
+
+#[test]
+#[ignore = "installs moto and Azurite: make soak PART=recovery/clouds"]
+fn denied_deletions_of_checkpoint_files_degrade_the_job_until_they_are_allowed() -> Result<()> {
+    let host = LocalHost::start("StreamProcessor")?;
+    let _servers = Servers::start(&host)?;
+    host.sh("touch deny-deletions")?;
+    // The input must not end, because only later checkpoints make files obsolete.
+    let sql = SQL.replace("'200'", "'1000000', 'rows-per-second' = '100'");
+    host.create(json!({
+        "sql": sql, "replicas": 3,
+        "checkpoints": Identity::Gke.location("job"), "podOverrides": Identity::Gke.pod_overrides(),
+    }))?;
+    let wait_for_degraded = |expected_reason: &str, expected_text: &str| {
+        host.up.wait(expected_reason, DEADLINE, || {
+            let resource = host.resource()?;
+            let (_, reason, message) = condition(&resource, "Degraded").context("no status")?;
+            ensure!(
+                reason == expected_reason && message.contains(expected_text),
+                "{reason}: {message}"
+            );
+            Ok(true)
+        })
+    };
+    // The mock quotes the token.
+    wait_for_degraded("RetentionFailing", "REDACTED may not delete")?;
+    host.up.wait_ready("StreamProcessor", "demo", DEADLINE)?;
+    host.sh("rm deny-deletions")?;
+    wait_for_degraded("Healthy", "")
 }

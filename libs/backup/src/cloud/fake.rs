@@ -16,6 +16,8 @@ use rustls::{ServerConfig, ServerConnection, StreamOwned};
 
 pub enum Fault {
     Status(u16),
+    /// A 400 that quotes the request's target and headers, as real stores do.
+    Quote,
     /// No response until the client closes the connection.
     Stall,
     /// The connection closes after this many bytes of the body.
@@ -97,6 +99,7 @@ impl FakeS3 {
         };
         let (mut status, mut body) = match fault {
             Some(Fault::Status(status)) => (status, Vec::new()),
+            Some(Fault::Quote) => (400, format!("Rejected {request:?}").into_bytes()),
             Some(Fault::Stall) => return Ok(stream.read_to_end(&mut Vec::new()).map(drop)?),
             _ if request.method == "CONNECT" => {
                 stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n")?;

@@ -275,6 +275,26 @@ fn a_rotated_secret_applies_within_one_backup() {
 }
 
 #[tokio::test]
+async fn an_error_omits_the_credentials_that_the_store_quotes() {
+    let fake = FakeS3::start();
+    fake.inject(|_| Some(Fault::Quote));
+    let credentials = variables(&[
+        ("AWS_ACCESS_KEY_ID", "id"),
+        ("AWS_SECRET_ACCESS_KEY", "key"),
+        ("AWS_SESSION_TOKEN", "hunter2-token"),
+        ("AZURE_STORAGE_SAS_TOKEN", "sv=1&sig=hunter2%2Bsignature"),
+    ]);
+    for cloud in ["s3", "azure"] {
+        let bucket = Bucket::new(&on_loopback(cloud, fake.port), &credentials).unwrap();
+        let error = bucket.names().await.unwrap_err().to_string();
+        assert!(
+            error.contains("Rejected") && !error.contains("hunter2"),
+            "{error}"
+        );
+    }
+}
+
+#[tokio::test]
 async fn an_error_does_not_quote_a_shared_access_signature() {
     let fake = FakeS3::start();
     fake.inject(|_| Some(Fault::Status(403)));

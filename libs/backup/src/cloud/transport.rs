@@ -15,7 +15,7 @@ use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody,
     HttpResponse, HttpResponseBody, HttpService,
 };
-use quorate_outbound::{Outbound, Proxies};
+use quorate_outbound::{Outbound, Proxies, RequestSecrets};
 
 use super::content_md5::ContentMd5;
 
@@ -113,12 +113,22 @@ impl HttpService for Transport {
         } else {
             &self.client
         };
+        let secrets = RequestSecrets::of(&request);
         let response = client.request(request).await;
         let response = response.map_err(|error| failure(self.classify(&error), error.into()))?;
         self.has_responded.store(true, Relaxed);
         // S3 responds to an expired token with 400.
         if matches!(response.status().as_u16(), 400 | 401 | 403) {
             self.is_rejected.store(true, Relaxed);
+        }
+        // `object_store` puts the body of such a response into its error.
+        if response.status().is_client_error() || response.status().is_server_error() {
+            let (head, body) = response.into_parts();
+            let text = match body.collect().await {
+                Ok(body) => secrets.redact(&String::from_utf8_lossy(&body.to_bytes())),
+                Err(error) => format!("cannot read the response: {error}"),
+            };
+            return Ok(HttpResponse::from_parts(head, text.into()));
         }
         let interrupted = |error| HttpError::new(HttpErrorKind::Interrupted, error);
         Ok(response.map(|body| HttpResponseBody::new(body.map_err(interrupted))))
