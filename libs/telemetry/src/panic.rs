@@ -8,10 +8,22 @@ use std::io::Write;
 /// The exit code after a bug, such as a panic. Rust uses it for a panic of the main thread.
 pub const EXIT_INTERNAL_ERROR: u8 = 101;
 
-/// Makes a panic in any thread print its message and end the process with [`EXIT_INTERNAL_ERROR`].
+/// The name of a thread that only parses a user's text, and changes no shared state. A panic ends
+/// only that thread, and the code that joins it must fail the request.
+pub const PARSER_THREAD: &str = "input-parser";
+
+/// Makes a panic print its message and end the process with [`EXIT_INTERNAL_ERROR`], in any thread
+/// but a [`PARSER_THREAD`].
 pub fn exit_on_panic(program: &'static str) {
     let print_panic = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
+        if std::thread::current().name() == Some(PARSER_THREAD) {
+            tracing::warn!(
+                cause = panic.payload_as_str(),
+                "a parser failed on its input"
+            );
+            return;
+        }
         print_panic(panic);
         // Kubernetes keeps only the end of the log, which a backtrace would fill.
         let cause = panic.to_string().replace('\n', " ");
