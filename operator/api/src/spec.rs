@@ -61,9 +61,10 @@ macro_rules! custom_resource {
             /// Resource requests and limits of each member.
             #[serde(default)]
             pub resources: $crate::Resources,
-            /// TLS certificates. If set, clients must use TLS.
-            #[serde(default, skip_serializing_if = "Option::is_none")]
-            pub tls: Option<$crate::Tls>,
+            /// TLS certificates. By default the operator issues them, and clients must use TLS.
+            #[serde(default)]
+            #[schemars(transform = $crate::spec::without_default)]
+            pub tls: $crate::Tls,
             /// Additional HTTP `Host` names accepted without TLS, such as store.example.com or *.example.com. The names of the pod
             /// and the client Service, IP addresses and `localhost` are always accepted. Other names get 403, which prevents DNS
             /// rebinding. gRPC is exempt. Where the kind's example sets this field, omitting it turns the check off.
@@ -124,7 +125,7 @@ macro_rules! custom_resource {
                     image: self.image.as_deref(),
                     version: self.version.as_deref(),
                     resources: &self.resources,
-                    tls: self.tls.as_ref(),
+                    tls: &self.tls,
                     allowed_hosts: self.allowed_hosts.as_deref(),
                     allowed_origins: &self.allowed_origins,
                     client_overlap_seconds: self.client_overlap_seconds
@@ -159,7 +160,7 @@ pub struct CommonFields<'a> {
     pub image: Option<&'a str>,
     pub version: Option<&'a str>,
     pub resources: &'a Resources,
-    pub tls: Option<&'a Tls>,
+    pub tls: &'a Tls,
     pub allowed_hosts: Option<&'a [String]>,
     pub allowed_origins: &'a [String],
     pub client_overlap_seconds: u32,
@@ -174,6 +175,13 @@ pub struct CommonFields<'a> {
     pub inherited_metadata: Option<&'a InheritedMetadata>,
     pub pods: &'a Pods,
     pub pod_overrides: Option<&'a PodOverrides>,
+}
+
+/// A schema transform that keeps the API server from filling in a field, so that the operator can
+/// tell whether a manifest states it.
+#[doc(hidden)]
+pub fn without_default(schema: &mut Schema) {
+    schema.remove("default");
 }
 
 /// A schema transform that replaces the description of a field with the lines of a doc comment.

@@ -5,7 +5,7 @@ use std::fmt::Display;
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
-use quorate_plan::{ManagedCertificate, with_inherited};
+use quorate_plan::ManagedCertificate;
 use quorate_wire::CertificateRequest;
 
 use crate::host::{HostError, IssuedSecret};
@@ -37,11 +37,7 @@ pub fn renewed_secret<E: Display>(
         .map_err(|error| HostError::Denied(format!("{what}: {error}")))?;
     let new = certificate.secret(data);
     let secret = match live {
-        Some(live) => Secret {
-            metadata: with_inherited(live.metadata.clone(), &new.metadata),
-            data: new.data,
-            ..live.clone()
-        },
+        Some(live) => certificate.updated(live, new),
         None => new,
     };
     Ok(IssuedSecret {

@@ -32,8 +32,8 @@ impl TokenSecrets {
         let failed = |error| failure(&format!("Secret {name}"), error);
         let params = PostParams::default();
         if let Some(mut live) = api.get_opt(name).await.map_err(failed)? {
-            if let Some(patch) = secret.metadata_patch(&live.metadata) {
-                patch.apply(&mut live.metadata);
+            if let Some(metadata) = secret.updated_metadata(&live.metadata) {
+                live.metadata = metadata;
                 api.replace(name, &params, &live).await.map_err(failed)?;
             }
         } else {

@@ -31,6 +31,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::binding::{self, Binding, BindingSpec, Login};
+use crate::common::auth::password_secret;
 use crate::common::claim_owner::restore_adoption;
 use crate::common::names::set_name;
 use crate::common::rules::Rules;
@@ -45,6 +46,7 @@ use crate::pool::{
     self, BackupSource, Backups, Durability, KindNames, ManagedCertificate, ObservedMembers, Pool,
     PoolName, RemovedTokens, TokenSecret, revision,
 };
+use crate::recorded_spec;
 use crate::slo::{self, AlertSpec, DiskReserve, Indicator, KindPanels, RequestClass, Slo};
 use crate::tls_transition::{self, TlsState, Transition};
 use crate::wait;
@@ -111,6 +113,18 @@ pub trait StatefulKind: Send + Sync + 'static {
     /// Records in the status what the objects of an earlier release imply for this resource. Hosts call it on every
     /// observation, before anything else reads the resource.
     fn migrate(_resource: &mut Value, _objects: StoredObjects<'_>) {}
+    /// States what the absent fields meant in a spec that an operator before 0.7.0 recorded in the
+    /// status. `auth` and `tls` are converted afterwards.
+    fn convert_recorded_spec(_spec: &mut Value) {}
+    /// See [`AnyKind::auth`]. `spec` has its defaults, and `base` is the resource's name with its kind's tag.
+    fn auth(spec: &Value, base: &str) -> Value {
+        let auth = serde::Deserialize::deserialize(&spec["auth"]).ok();
+        let secret = auth.and_then(|auth| password_secret(&auth, base));
+        secret.map_or(
+            Value::Null,
+            |name| serde_json::json!({ "secretName": name }),
+        )
+    }
     /// Validates the resource and returns all errors at once.
     fn validate(resource: &Self::Resource, env: &Env) -> Result<Self::Valid, Vec<Invalid>>;
     /// Checks a transition that no CEL rule can express. `old` has its status. An API server admits
@@ -174,8 +188,8 @@ pub trait StatefulKind: Send + Sync + 'static {
         pools: &[&ObservedMembers<'_>],
         status: &mut Self::Status,
     );
-    /// Example commands that use a ready resource at one of its client endpoints.
-    fn example_commands(resource: &Self::Resource, endpoint: &str) -> Vec<String>;
+    /// Example commands that use a ready resource.
+    fn example_commands(resource: &Self::Resource) -> Vec<String>;
 }
 
 /// The objects that hold a resource's data, by name, as in [`Observed`].
@@ -267,8 +281,8 @@ impl<K: StatefulKind + ?Sized> Desired<K> {
     pub fn of(resource: K::Resource, env: &Env) -> Result<Self, Vec<Invalid>> {
         let valid = K::validate(&resource, env)?;
         let pools = Self::pools(&resource, &valid, env);
-        if pools[0].tls_state.is_changing() && pools[0].tls_state.accepts_plaintext() {
-            Self::validate_with_plaintext(&resource, env)?;
+        if let Some(tls) = pools[0].tls_state.with_remaining_plaintext() {
+            Self::validate_with_plaintext(&resource, &tls, env)?;
         }
         Ok(Desired {
             pools,
@@ -279,10 +293,14 @@ impl<K: StatefulKind + ?Sized> Desired<K> {
     }
 
     /// A setting that needs TLS, such as a public replication port, is unsafe until plaintext ends.
-    fn validate_with_plaintext(resource: &K::Resource, env: &Env) -> Result<(), Vec<Invalid>> {
+    fn validate_with_plaintext(
+        resource: &K::Resource,
+        tls: &quorate_api::Tls,
+        env: &Env,
+    ) -> Result<(), Vec<Invalid>> {
         let mut plain = serde_json::json!(resource);
-        plain["spec"]["tls"] = Value::Null;
-        let plain = read::<K>(&plain).expect("spec.tls is optional");
+        plain["spec"]["tls"] = serde_json::json!(tls);
+        let plain = read::<K>(&plain).expect("only spec.tls was replaced");
         K::validate(&plain, env).map(drop).map_err(|mut errors| {
             for error in &mut errors {
                 error.message += " (members still accept plaintext: set tls alone, and add this once the resource is Ready)";
@@ -551,6 +569,13 @@ pub trait AnyKind: Send + Sync {
     }
     /// See [`StatefulKind::example_commands`].
     fn example_commands(&self, resource: &Value, endpoint: &str) -> Vec<String>;
+    /// The `auth` that the members run, with the names of generated Secrets filled in. Null if
+    /// clients are anonymous, or if the kind has no such field.
+    fn auth(&self, _resource: &Value) -> Value {
+        Value::Null
+    }
+    /// Converts a spec that an operator before 0.7.0 recorded in the status. A later one stays as it is.
+    fn convert_recorded_spec(&self, _spec: &mut Value) {}
     /// The certificates that the members run with, which may lag behind the spec.
     fn tls_state(&self, _resource: &Value) -> TlsState {
         TlsState::default()
@@ -689,6 +714,12 @@ fn read<K: StatefulKind + ?Sized>(resource: &Value) -> Option<K::Resource> {
     serde::Deserialize::deserialize(resource).ok()
 }
 
+/// The resource's name with its kind's tag.
+fn base_name<K: StatefulKind + ?Sized>(resource: &K::Resource) -> String {
+    let name = resource.meta().name.as_deref().unwrap_or_default();
+    set_name(name, K::names_of(resource), PoolName::new("", ""))
+}
+
 fn set_names(resource: &str, names: KindNames, pools: &[PoolName]) -> Vec<String> {
     let pools = pools.iter();
     pools.map(|pool| set_name(resource, names, *pool)).collect()
@@ -757,6 +788,7 @@ where
         restore_adoption(resource, objects.stateful_sets, objects.claims);
         overlap::mount::migrate(resource, objects.stateful_sets.values());
         tls_transition::restore(resource, objects.stateful_sets);
+        recorded_spec::migrate(self, resource);
         K::migrate(resource, objects);
     }
 
@@ -856,9 +888,24 @@ where
         K::fake_kind_status(requested)
     }
 
-    fn example_commands(&self, resource: &Value, endpoint: &str) -> Vec<String> {
+    fn auth(&self, resource: &Value) -> Value {
+        let mut running = resource.clone();
+        running["spec"] = maintenance::running_spec(resource);
+        read::<K>(&running).map_or(Value::Null, |running| {
+            K::auth(
+                &serde_json::json!(running.spec()),
+                &base_name::<K>(&running),
+            )
+        })
+    }
+
+    fn convert_recorded_spec(&self, spec: &mut Value) {
+        recorded_spec::convert::<K>(spec);
+    }
+
+    fn example_commands(&self, resource: &Value, _: &str) -> Vec<String> {
         read::<K>(resource)
-            .map(|resource| K::example_commands(&resource, endpoint))
+            .map(|resource| K::example_commands(&resource))
             .unwrap_or_default()
     }
 
@@ -869,11 +916,7 @@ where
         let Some(resource) = applied.flatten().or_else(|| read::<K>(resource)) else {
             return TlsState::default();
         };
-        let base = set_name(
-            resource.meta().name.as_deref().unwrap_or_default(),
-            K::names_of(&resource),
-            PoolName::new("", ""),
-        );
+        let base = base_name::<K>(&resource);
         let mut status = resource.status().cloned().unwrap_or_default();
         TlsState::of(
             base,

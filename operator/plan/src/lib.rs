@@ -30,6 +30,7 @@ mod pod;
 mod pool;
 mod prometheus_rule;
 mod reason;
+mod recorded_spec;
 mod reference;
 mod refusal;
 mod registry;

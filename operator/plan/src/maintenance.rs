@@ -84,7 +84,7 @@ pub(crate) fn running_spec(resource: &Value) -> Value {
     let is_rolled_back = conditions.any(|it| it["reason"] == Reason::ROLLED_BACK.name());
     let stable = status["stableSpec"].as_str().filter(|_| is_rolled_back);
     stable
-        .and_then(|spec| serde_json::from_str(spec).ok())
+        .and_then(|spec| crate::recorded_spec::parse(resource, spec))
         .unwrap_or_else(|| running(resource)["spec"].take())
 }
 
@@ -98,9 +98,9 @@ pub(crate) fn applied_spec(resource: &Value) -> Option<&str> {
 
 /// The resource with the spec that its members run.
 pub(crate) fn last_applied<R: DeserializeOwned>(resource: &Value) -> Option<R> {
-    let spec = applied_spec(resource)?;
+    let spec = crate::recorded_spec::parse(resource, applied_spec(resource)?)?;
     let mut resource = resource.clone();
-    resource["spec"] = serde_json::from_str(spec).ok()?;
+    resource["spec"] = spec;
     // This annotation is validated too, and may be what is invalid.
     if let Some(annotations) = resource["metadata"]["annotations"].as_object_mut() {
         annotations.remove(ADOPT_CLAIMS);

@@ -246,9 +246,10 @@ custom_resource! {
         /// Per-member limits.
         #[serde(default)]
         pub limits: CacheLimits,
-        /// The password that clients must send with `AUTH`. Without it or `acl`, every client has full access.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub auth: Option<Auth>,
+        /// The password that clients must send with `AUTH`. By default the operator generates it.
+        #[serde(default)]
+        #[schemars(transform = crate::spec::without_default)]
+        pub auth: Auth,
         /// ACL users, with their passwords, commands, keys and channels.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub acl: Option<CacheAcl>,

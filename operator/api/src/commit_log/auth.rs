@@ -7,8 +7,9 @@ use crate::rules::{Rule, attach};
 
 const RULES: [Rule; 3] = [
     (
-        "has(self.usersSecretName) || has(self.clientCaSecretName)",
-        "auth needs usersSecretName, clientCaSecretName or both",
+        "!has(self.anonymous) || !self.anonymous || !has(self.usersSecretName) && !has(self.clientCaSecretName) && \
+         !has(self.oauth) && !has(self.superUsers) && !self.allowEveryoneIfNoAclFound",
+        "auth.anonymous cannot be combined with other fields of auth",
     ),
     (
         "(!has(self.usersSecretName) || self.usersSecretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')) && \
@@ -16,17 +17,22 @@ const RULES: [Rule; 3] = [
         "auth.usersSecretName and auth.clientCaSecretName must be names of Secrets in the same namespace",
     ),
     (
-        "size(self.superUsers) > 0 && self.superUsers.all(name, name.matches('^User:[^;]+$'))",
-        "auth.superUsers needs at least one principal, each like User:admin and without a semicolon",
+        "has(self.superUsers) ? size(self.superUsers) > 0 && self.superUsers.all(name, name.matches('^User:[^;]+$')) : \
+         !has(self.usersSecretName) && !has(self.clientCaSecretName)",
+        "auth.superUsers needs at least one principal if you name a Secret, each like User:admin and without a semicolon",
     ),
 ];
 
 /// Authentication and authorization of clients.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[schemars(transform = rules)]
 pub struct CommitLogAuth {
-    /// A Secret whose keys are user names and whose values are passwords, for SASL and HTTP. Changes need no restart.
+    /// If true, clients do not log in, and every client that reaches a broker has full access.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub anonymous: bool,
+    /// A Secret whose keys are user names and whose values are passwords, for SASL and HTTP. Changes need no restart. Without it
+    /// and `clientCaSecretName`, the operator generates the Secret `NAME-clg-auth` with the users `admin` and `app`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub users_secret_name: Option<String>,
@@ -35,10 +41,11 @@ pub struct CommitLogAuth {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub client_ca_secret_name: Option<String>,
-    /// If set, Kafka clients may also log in with an issuer's tokens, through SASL OAUTHBEARER. Needs `tls`.
+    /// If set, Kafka clients may also log in with an issuer's tokens, through SASL OAUTHBEARER. Needs TLS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oauth: Option<CommitLogOauth>,
-    /// Principals that ACLs do not restrict, such as `User:admin` or `User:CN=admin`.
+    /// Principals that ACLs do not restrict, such as `User:admin` or `User:CN=admin`. The generated `admin` is always one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(max = 1024)))]
     pub super_users: Vec<String>,
     /// Whether every authenticated user may use a resource that has no ACL, including the cluster itself.

@@ -41,7 +41,7 @@ pub struct ExternalListener {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub advertised_host: Option<String>,
-    /// Allows this listener without `auth`. Every client that reaches it then has full access.
+    /// Allows this listener with `auth.anonymous`. Every client that reaches it then has full access.
     #[serde(default)]
     pub allow_unauthenticated: bool,
 }

@@ -23,20 +23,20 @@ pub const NO_SCALE_DOWN_TO_ONE: Rule = (
 
 /// Certificates of the brokers' own CA open their internal ports.
 pub const CLIENT_CA: Rule = (
-    "!has(self.auth) || !has(self.auth.clientCaSecretName) || has(self.tls) && (!has(self.tls.secretName) || self.tls.secretName != self.auth.clientCaSecretName)",
-    "auth.clientCaSecretName needs tls, and must name another Secret than tls.secretName",
+    "!has(self.auth) || !has(self.auth.clientCaSecretName) || !has(self.tls) || self.tls.clients == 'Tls' && (!has(self.tls.secretName) || self.tls.secretName != self.auth.clientCaSecretName)",
+    "auth.clientCaSecretName needs tls.clients: Tls, and must name another Secret than tls.secretName",
 );
 
 /// A token in plain text could be read and used again.
 pub const OAUTH_TLS: Rule = (
-    "!has(self.auth) || !has(self.auth.oauth) || has(self.tls)",
-    "auth.oauth needs tls",
+    "!has(self.auth) || !has(self.auth.oauth) || !has(self.tls) || self.tls.clients == 'Tls'",
+    "auth.oauth needs tls.clients: Tls",
 );
 
 /// A listener outside the cluster is never open by accident, and the waiver is never without effect.
 pub const EXTERNAL_AUTH: Rule = (
-    "!has(self.listeners) || has(self.auth) != self.listeners.external.allowUnauthenticated",
-    "listeners.external needs either auth or allowUnauthenticated: true, and not both",
+    "!has(self.listeners) || (has(self.auth) && has(self.auth.anonymous) && self.auth.anonymous) == self.listeners.external.allowUnauthenticated",
+    "listeners.external.allowUnauthenticated must be true with auth.anonymous, and only then",
 );
 
 /// SLO classes must be request classes that members count.
@@ -82,7 +82,7 @@ custom_resource! {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         #[schemars(length(max = 1000), inner(length(min = 1, max = 249)))]
         pub deleted_topics: Vec<String>,
-        /// The ACLs and quotas of users. Removing an entry deletes them. Needs `auth`.
+        /// The ACLs and quotas of users. Removing an entry deletes them.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         #[schemars(length(max = 500))]
         pub users: Vec<DeclaredUser>,
@@ -92,9 +92,11 @@ custom_resource! {
         /// Per-broker limits.
         #[serde(default)]
         pub limits: CommitLogLimits,
-        /// If set, clients must authenticate, and ACLs decide what they may do.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub auth: Option<CommitLogAuth>,
+        /// How clients authenticate. By default the operator generates the super user `admin`, and the user `app` for the
+        /// binding. ACLs decide what a user may do.
+        #[serde(default)]
+        #[schemars(transform = crate::spec::without_default)]
+        pub auth: CommitLogAuth,
         /// Access for clients outside Kubernetes.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub listeners: Option<CommitLogListeners>,
@@ -118,8 +120,6 @@ custom_resource! {
         version,
         /// Resource requests and limits of each broker.
         resources,
-        /// TLS certificates. If set, client and inter-broker connections use TLS.
-        tls,
         /// The bootstrap Service. Brokers advertise the DNS names of their pods, so clients outside Kubernetes need `listeners`.
         service,
     }

@@ -47,6 +47,6 @@ pub use status::{
     set_condition,
 };
 pub use storage::{Retention, RetentionPolicy, SIZE_ONLY_GROWS, Storage};
-pub use tls::{CertManager, IssuerRef, Tls, TlsIssuer, TlsPhase, TlsSource, TlsStatus};
+pub use tls::{CertManager, IssuerRef, Tls, TlsClients, TlsIssuer, TlsPhase, TlsSource, TlsStatus};
 pub use topic_access::TopicAccess;
 pub use tracing::Tracing;

@@ -12,19 +12,22 @@ pub const SECRET_IS_A_NAME: Rule = (
     "tls.secretName must be the name of a Secret in the same namespace, with the keys tls.crt, tls.key and ca.crt",
 );
 const ONE_SOURCE: Rule = (
-    "[has(self.secretName), has(self.issuer), has(self.certManager)].exists_one(given, given)",
-    "tls needs exactly one of secretName, issuer and certManager; the simplest is issuer: Operator",
+    "[has(self.secretName), has(self.issuer), has(self.certManager)].filter(given, given).size() <= 1",
+    "tls takes only one of secretName, issuer and certManager",
 );
 const SETTINGS_ARE_USED: Rule = (
-    "(!has(self.secretName) || !has(self.altNames) && !has(self.lifetimeSeconds)) && (has(self.issuer) || !has(self.caLifetimeSeconds))",
-    "tls: altNames and lifetimeSeconds need issuer or certManager, and caLifetimeSeconds needs issuer",
+    "(!has(self.secretName) || !has(self.altNames) && !has(self.lifetimeSeconds)) && (!has(self.caLifetimeSeconds) || !has(self.secretName) && !has(self.certManager))",
+    "tls: altNames and lifetimeSeconds do not apply to secretName, and caLifetimeSeconds applies only to the operator's CA",
 );
 
-/// Certificates for every listener but the health one.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+/// Certificates for every listener but the health one. By default the operator issues them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[schemars(transform = rules)]
 pub struct Tls {
+    /// Whether the client ports use TLS. Members always use mutual TLS with each other and with the operator.
+    #[serde(default)]
+    pub clients: TlsClients,
     /// A Secret with `tls.crt`, `tls.key` and `ca.crt`. The certificate must allow server and client authentication and cover
     /// `*.NAME-TAG-peers.NAMESPACE.svc.DOMAIN` and `NAME-TAG-client.NAMESPACE.svc`, where TAG is the kind's short name (`rcl`,
     /// `che`). A client that connects by IP address verifies the second name (curl: `--connect-to`). Members reload the Secret
@@ -32,7 +35,7 @@ pub struct Tls {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub secret_name: Option<String>,
-    /// With `Operator`, the operator issues and rotates a CA and the certificate. The CA is in the ConfigMap `NAME-TAG-ca`.
+    /// With `Operator`, which is the default, the operator issues and rotates a CA and the certificate. The CA is in the ConfigMap `NAME-TAG-ca`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub issuer: Option<TlsIssuer>,
     /// Creates a cert-manager Certificate. The CA is in the ConfigMap `NAME-TAG-ca`.
@@ -54,6 +57,24 @@ pub struct Tls {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 120, max = 2_000_000_000))]
     pub ca_lifetime_seconds: Option<i64>,
+}
+
+impl Tls {
+    /// Whether the operator's own CA issues the certificate.
+    #[must_use]
+    pub fn is_issued_by_operator(&self) -> bool {
+        self.secret_name.is_none() && self.cert_manager.is_none()
+    }
+}
+
+/// What the client ports speak.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum TlsClients {
+    /// Only TLS.
+    #[default]
+    Tls,
+    /// Only plaintext, so passwords and data cross the network unencrypted.
+    Plaintext,
 }
 
 /// A built-in issuer.
@@ -92,10 +113,10 @@ pub struct IssuerRef {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TlsStatus {
-    /// What members and bindings connect with. Absent for plaintext.
+    /// What members and bindings connect with. Absent while members from before 0.7.0 have no certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub active: Option<TlsSource>,
-    /// The other side of a change: the next until `Switching`, then the previous. Absent for plaintext.
+    /// The other side of a change: the next until `Switching`, then the previous.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby: Option<TlsSource>,
     /// The phase of a change. Absent if there is none.
@@ -116,7 +137,7 @@ pub struct TlsSource {
     pub spec: String,
 }
 
-/// A phase of turning TLS on or off, or of changing the issuer.
+/// A phase of changing the issuer, or the clients' transport.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, strum::AsRefStr,
 )]

@@ -194,16 +194,17 @@ custom_resource! {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub strict_isolation: bool,
         /// The password that clients must send: with `AUTH` over the Redis protocol, as `Authorization: Bearer` over HTTP and gRPC.
-        /// Without it, any client that can reach a member has full access.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub auth: Option<Auth>,
+        /// By default the operator generates it.
+        #[serde(default)]
+        #[schemars(transform = crate::spec::without_default)]
+        pub auth: Auth,
     }
     slo_classes = SLO_CLASSES;
     wide_column(name = "Backup", type_ = "date", json_path = ".status.backup.lastSuccessTime");
     describe {
         /// Resource requests and limits of each member. Memory is raised to what `cacheSize` and `maxHintSize` need.
         resources,
-        /// TLS certificates. If set, clients must use TLS. The certificate must cover every region: TAG is `geo-REGION`.
+        /// TLS certificates. By default the operator issues them, and clients must use TLS. Your own certificate must cover every region: TAG is `geo-REGION`.
         tls,
         /// The client Service of each region.
         service,

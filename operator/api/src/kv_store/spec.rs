@@ -126,9 +126,10 @@ custom_resource! {
         pub limits: KvStoreLimits,
         /// The clients' credentials. HTTP clients send the Secret's `password` as
         /// `Authorization: Bearer`. For DynamoDB clients, each key of the Secret is an access key
-        /// ID, and its value is the secret access key.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub auth: Option<crate::Auth>,
+        /// ID, and its value is the secret access key. By default the operator generates the Secret.
+        #[serde(default)]
+        #[schemars(transform = crate::spec::without_default)]
+        pub auth: crate::Auth,
     }
     slo_classes = SLO_CLASSES;
     wide_column(name = "Backup", type_ = "date", json_path = ".status.backup.lastSuccessTime");

@@ -8,15 +8,15 @@ use crate::rules::{Rule, attach, attach_bounds};
 
 /// A client certificate from the members' own CA could open their internal ports.
 pub(super) const CLIENT_CA: Rule = (
-    "!has(self.etcd) || !has(self.etcd.clientCaSecretName) || has(self.tls) && \
+    "!has(self.etcd) || !has(self.etcd.clientCaSecretName) || !has(self.tls) || self.tls.clients == 'Tls' && \
      (!has(self.tls.secretName) || self.tls.secretName != self.etcd.clientCaSecretName)",
-    "etcd.clientCaSecretName needs tls, and must name another Secret than tls.secretName",
+    "etcd.clientCaSecretName needs tls.clients: Tls, and must name another Secret than tls.secretName",
 );
 
 /// Both APIs serve the same keys.
 pub(super) const CLIENT_CA_NEEDS_AUTH: Rule = (
-    "!has(self.etcd) || !has(self.etcd.clientCaSecretName) || has(self.auth)",
-    "etcd.clientCaSecretName needs auth: without it, /kv would serve the same keys to any client",
+    "!has(self.etcd) || !has(self.etcd.clientCaSecretName) || !(has(self.auth) && has(self.auth.anonymous) && self.auth.anonymous)",
+    "etcd.clientCaSecretName needs a password: with auth.anonymous, /kv would serve the same keys to any client",
 );
 
 /// `/kv` cannot compact.
@@ -40,7 +40,7 @@ pub struct RaftClusterEtcd {
     /// How long a token from `Authenticate` is valid, in milliseconds.
     pub auth_token_ttl_ms: i64,
     /// A Secret whose `ca.crt` signs client certificates. A certificate's common name is the etcd
-    /// user. It needs `tls` and `auth`.
+    /// user. It needs TLS and a password.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub client_ca_secret_name: Option<String>,

@@ -107,19 +107,15 @@ custom_resource! {
         /// Per-member limits. A request that exceeds one is refused with an error that names the limit.
         #[serde(default)]
         pub limits: RaftClusterLimits,
-        /// The password that clients must send as `Authorization: Bearer`, and that of the etcd user `root`. Without
-        /// it, any client that can reach a member can read and write.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub auth: Option<crate::Auth>,
+        /// The password that clients must send as `Authorization: Bearer`, and that of the etcd user `root`. By default
+        /// the operator generates it.
+        #[serde(default)]
+        #[schemars(transform = crate::spec::without_default)]
+        pub auth: crate::Auth,
     }
     slo_classes = SLO_CLASSES;
     wide_column(name = "Term", type_ = "integer", json_path = ".status.term");
     wide_column(name = "Backup", type_ = "date", json_path = ".status.backup.lastSuccessTime");
-    describe {
-        /// TLS certificates. Without them every listener uses plain HTTP, the admin listener is unauthenticated, and the status
-        /// reports `insecure`.
-        tls,
-    }
 }
 
 /// Raft election and heartbeat timing.

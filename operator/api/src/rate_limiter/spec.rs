@@ -42,7 +42,7 @@ pub const POLICY_API_NEEDS_CLUSTER: Rule = (
 
 /// A client must not be able to raise its own limit.
 pub const POLICY_API_HAS_OWN_SECRET: Rule = (
-    "!has(self.policyApi) || !has(self.auth) || self.policyApi.secretName != self.auth.secretName",
+    "!has(self.policyApi) || !has(self.auth) || !has(self.auth.secretName) || self.policyApi.secretName != self.auth.secretName",
     "policyApi.secretName must differ from auth.secretName: otherwise every client could raise its own limit",
 );
 
@@ -103,9 +103,10 @@ custom_resource! {
         #[serde(default)]
         pub limits: RateLimiterLimits,
         /// The password that clients must send: with `AUTH` over the Redis protocol, as `Authorization: Bearer` over HTTP and gRPC.
-        /// Without it, any client that can reach a member can consume and refund quota.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub auth: Option<Auth>,
+        /// By default the operator generates it.
+        #[serde(default)]
+        #[schemars(transform = crate::spec::without_default)]
+        pub auth: Auth,
         /// Admission control: adaptive concurrency limits, priority queues and circuit breakers. Members reload changes without a
         /// restart.
         #[serde(default, skip_serializing_if = "Option::is_none")]

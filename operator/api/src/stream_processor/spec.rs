@@ -137,9 +137,10 @@ custom_resource! {
         /// Per-member limits.
         #[serde(default)]
         pub limits: StreamProcessorLimits,
-        /// The password that HTTP clients must send as `Authorization: Bearer`.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub auth: Option<crate::Auth>,
+        /// The password that HTTP clients must send as `Authorization: Bearer`. By default the operator generates it.
+        #[serde(default)]
+        #[schemars(transform = crate::spec::without_default)]
+        pub auth: crate::Auth,
     }
     slo_classes = SLO_CLASSES;
     wide_column(name = "Checkpoint", type_ = "date", json_path = ".status.job.lastCheckpoint.time");

@@ -160,7 +160,7 @@ pub struct Use {
     #[schemars(length(min = 1, max = 63))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefix: Option<String>,
-    /// The user to log in as, for a Cache with `acl` or a CommitLog with `auth`.
+    /// The user to log in as, for a Cache with `acl` or a CommitLog.
     #[schemars(length(min = 1, max = 253))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,

@@ -1,12 +1,19 @@
-//! The Secret with the client password: how the operator mounts it into pods, and the command with which a user reads it.
+//! The Secret with the client password: its name, and how the operator mounts it into pods.
 
-use kube::core::ObjectMeta;
 use quorate_api::Auth;
 
 use crate::pool::{Program, Secret};
 
 /// Where its Secret is mounted.
 pub(crate) const FOLDER: &str = "/etc/quorate-auth";
+/// The key of the password in its Secret.
+pub(crate) const KEY: &str = "password";
+
+/// The super user in a generated Secret of users.
+pub(crate) const ADMIN: &str = "admin";
+/// The other user in it, for the bindings that name none.
+pub(crate) const APPLICATION: &str = "app";
+pub(crate) const GENERATED_USERS: &[&str] = &[ADMIN, APPLICATION];
 
 // The volumes with which members check clients.
 pub(crate) const PASSWORD_VOLUME: &str = "quorate-auth";
@@ -14,14 +21,25 @@ pub(crate) const ACL_VOLUME: &str = "quorate-acl";
 pub(crate) const USERS_VOLUME: &str = "quorate-users";
 pub(crate) const CLIENT_CA_VOLUME: &str = "quorate-client-ca";
 
-/// Mounts the password Secret into the program, if there is one.
-pub(crate) fn with_password(mut program: Program, auth: Option<&Auth>) -> Program {
-    if let Some(auth) = auth {
-        let file = format!("{FOLDER}/password");
+/// The Secret that the operator generates. `base` is the resource's name with its kind's tag.
+pub(crate) fn generated_secret(base: &str) -> String {
+    format!("{base}-auth")
+}
+
+/// The Secret with the password. `None` if clients are anonymous.
+pub(crate) fn password_secret(auth: &Auth, base: &str) -> Option<String> {
+    let name = auth.secret_name.clone();
+    (!auth.anonymous).then(|| name.unwrap_or_else(|| generated_secret(base)))
+}
+
+/// Mounts the [`password_secret`] into the program, if there is one.
+pub(crate) fn with_password(mut program: Program, secret: Option<&String>) -> Program {
+    if let Some(name) = secret {
+        let file = format!("{FOLDER}/{KEY}");
         program.environment.push(("QUORATE_PASSWORD_FILE", file));
         program.secrets.push(Secret {
             volume: PASSWORD_VOLUME,
-            name: auth.secret_name.clone(),
+            name: name.clone(),
             path: FOLDER,
         });
     }
@@ -30,17 +48,5 @@ pub(crate) fn with_password(mut program: Program, auth: Option<&Auth>) -> Progra
 
 /// The flag that keeps an image from starting if it cannot check the password.
 pub(crate) fn password_flag() -> String {
-    format!("--password-file={FOLDER}/password")
-}
-
-/// A shell line that exports the password as `variable`.
-pub(crate) fn export(variable: &str, auth: &Auth, meta: &ObjectMeta) -> String {
-    let namespace = match meta.namespace.as_deref() {
-        None | Some("default") => String::new(),
-        Some(other) => format!(" -n {other}"),
-    };
-    format!(
-        r#"export {variable}="$(quorate get secret {}{namespace} -o json | sed -n 's/.*"password": "\(.*\)".*/\1/p' | base64 -d)""#,
-        auth.secret_name
-    )
+    format!("--password-file={FOLDER}/{KEY}")
 }

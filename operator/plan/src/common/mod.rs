@@ -7,7 +7,7 @@ mod bounds;
 pub(crate) mod canonical;
 pub(crate) mod check;
 pub(crate) mod claim_owner;
-pub(crate) mod curl;
+pub(crate) mod connect;
 pub(crate) mod data_settings;
 pub(crate) mod endpoint;
 pub(crate) mod hosts;

@@ -169,7 +169,6 @@ impl Overrides {
     /// Checks `spec.podOverrides`.
     pub(crate) fn checked(
         overrides: Option<&PodOverrides>,
-        tls: bool,
         kind: KindNames,
         errors: &mut ValidationErrors,
     ) -> Self {
@@ -198,7 +197,7 @@ impl Overrides {
             errors.metadata(&format!("{ROOT}.metadata"), metadata);
         }
         check_images(&given, errors);
-        mounts(&given, tls, errors);
+        mounts(&given, errors);
         Self(template)
     }
 
@@ -412,12 +411,10 @@ fn check_images(given: &Value, errors: &mut ValidationErrors) {
 }
 
 /// Checks that each mount names one of the operator's volumes or an added one.
-fn mounts(given: &Value, tls: bool, errors: &mut ValidationErrors) {
+fn mounts(given: &Value, errors: &mut ValidationErrors) {
     let spec = &given["spec"];
     let given = children(&spec["volumes"]).map(|(name, _)| name);
-    let own = ["data", "config", "tmp"]
-        .into_iter()
-        .chain(tls.then_some("tls"));
+    let own = ["data", "config", "tmp", "tls"].into_iter();
     let volumes: Vec<_> = own.chain(given).collect();
     for list in ["containers", "initContainers"] {
         for (container, fields) in children(&spec[list]) {

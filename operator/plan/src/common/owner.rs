@@ -51,6 +51,8 @@ pub struct Owner {
     pub(crate) inherited: InheritedMetadata,
     /// See [`Status::images_without_overlap`].
     pub(crate) images_without_overlap: Vec<String>,
+    /// Whether the members' claims outlive the resource.
+    pub(crate) retains_claims: bool,
 }
 
 impl Owner {
@@ -83,6 +85,7 @@ impl Owner {
             adopted_uid: None,
             inherited,
             images_without_overlap: Vec::new(),
+            retains_claims: false,
         }
     }
 
@@ -188,6 +191,38 @@ impl Owner {
             owner_references: Some(vec![self.owner_reference()]),
             ..inherited
         }
+    }
+
+    /// The metadata of a Secret that clients depend on. It has no owner if the claims are retained,
+    /// so that a resource that adopts them has the same credentials.
+    pub(crate) fn secret_meta(&self, name: String, component: &str) -> ObjectMeta {
+        let mut meta = self.meta(name, component);
+        meta.owner_references.take_if(|_| self.retains_claims);
+        meta
+    }
+
+    /// Whether the operator generated a Secret for this resource, or kept it from an earlier one of
+    /// the same name.
+    pub(crate) fn has_generated(&self, secret: &ObjectMeta, component: &str) -> bool {
+        let owners = secret.owner_references.as_deref().unwrap_or_default();
+        let labels = secret.labels.as_ref();
+        let has_label =
+            |(key, value): (&String, &String)| labels.and_then(|it| it.get(key)) == Some(value);
+        owners.iter().any(|it| it.uid == self.uid)
+            || owners.is_empty() && self.labels(component).iter().all(has_label)
+    }
+
+    /// The metadata of a generated Secret, with the inherited entries and the owner of `wanted`.
+    pub(crate) fn updated_meta(&self, live: &ObjectMeta, wanted: &ObjectMeta) -> ObjectMeta {
+        let mut meta = inherited::with_inherited(live.clone(), wanted);
+        let mut owners = meta.owner_references.take().unwrap_or_default();
+        match &wanted.owner_references {
+            None => owners.retain(|it| it.uid != self.uid),
+            Some(wanted) if owners.is_empty() => owners.clone_from(wanted),
+            Some(_) => {}
+        }
+        meta.owner_references = (!owners.is_empty()).then_some(owners);
+        meta
     }
 
     /// The controller owner reference to the resource.

@@ -69,7 +69,7 @@ pub(crate) fn check(tls: &Tls, env: &Env, errors: &mut ValidationErrors) {
         );
     } else if !is_local && lifetime < 300 {
         errors.add("spec.tls.lifetimeSeconds", "must be at least 300, because the kubelet takes over a minute to update a mounted Secret");
-    } else if tls.issuer.is_some() && ca_lifetime / 2 < lifetime {
+    } else if tls.is_issued_by_operator() && ca_lifetime / 2 < lifetime {
         errors.add(
             "spec.tls.caLifetimeSeconds",
             format!("must be at least twice lifetimeSeconds, which is {lifetime}"),

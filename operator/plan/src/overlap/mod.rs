@@ -213,6 +213,10 @@ impl<'a> Rotation<'a> {
             if state.has_anonymous_bindings() && lacks_fenced_pod(self.observed) {
                 return;
             }
+            // The password must not cross the network in clear text, and some kinds refuse it there.
+            if state.has_anonymous_bindings() && self.pools[0].tls_state.awaits_client_tls() {
+                return;
+            }
             let is_loaded = |it: &ServingMember<'_>| !it.lags(revision) && !mount::is_open(it.pod);
             if members.iter().all(is_loaded) && members.iter().any(|it| it.revision().is_some()) {
                 state.update_bindings();

@@ -19,7 +19,7 @@ pub(crate) fn report(
     observed: &Observed,
     endpoints: &mut Endpoints,
 ) {
-    let is_tls = pools[0].tls_state.secret().is_some();
+    let is_tls = pools[0].tls_state.clients_use_tls();
     for (name, protocol) in kind.ports {
         let scheme = scheme(*protocol, is_tls);
         let urls = pools.iter().filter_map(|pool| {

@@ -95,8 +95,12 @@ impl CommonSpec {
             errors.add(field, "must be \"true\" or \"false\"");
         }
         errors.annotations("spec.service.annotations", &raw.service.annotations);
+        tls::check(raw.tls, env, errors);
+        let mut owner = Owner::checked::<K>(names, meta, raw.inherited_metadata, errors);
+        owner.retains_claims =
+            storage.is_some_and(|it| it.retention.when_deleted == api::RetentionPolicy::Retain);
         CommonSpec {
-            owner: Owner::checked::<K>(names, meta, raw.inherited_metadata, errors),
+            owner,
             release: Release {
                 image: raw.image.unwrap_or(&env.default_image).to_owned(),
                 version: raw.version.map(str::to_owned),
@@ -108,16 +112,11 @@ impl CommonSpec {
                 })
             }),
             resources: pods::checked_resources("spec.resources", raw.resources, errors),
-            tls: raw
-                .tls
-                .inspect(|spec| tls::check(spec, env, errors))
-                .cloned(),
+            tls: Some(raw.tls.clone()),
             tls_state: TlsState::default(),
             backup: BackupPlan::default(),
             service: raw.service.clone(),
-            allowed_peers: raw
-                .tls
-                .map_or_else(Vec::new, |tls| tls.allowed_peers.clone()),
+            allowed_peers: raw.tls.allowed_peers.clone(),
             allowed_hosts: raw.allowed_hosts.map(canonical::set),
             allowed_origins: canonical::set(raw.allowed_origins),
             network_policy: raw
@@ -135,7 +134,7 @@ impl CommonSpec {
             paused: raw.paused,
             pods: pods::checked(raw.pods, errors),
             pod_metadata: raw.inherited_metadata.cloned().unwrap_or_default(),
-            overrides: Overrides::checked(raw.pod_overrides, raw.tls.is_some(), names, errors),
+            overrides: Overrides::checked(raw.pod_overrides, names, errors),
             ignores_blockers: ignores_blockers
                 .is_some_and(|ignores_blockers| ignores_blockers == "true"),
             adopts_claims: adopts_claims.unwrap_or(false),

@@ -263,8 +263,8 @@ impl StatefulKind for Duos {
         pool::report_status(pools, "http", &mut status.common);
     }
 
-    fn example_commands(_: &Duo, endpoint: &str) -> Vec<String> {
-        vec![format!("curl {endpoint}/")]
+    fn example_commands(_: &Duo) -> Vec<String> {
+        Vec::new()
     }
 }
 

@@ -196,8 +196,8 @@ impl StatefulKind for Herds {
         pool::report_status(pools, "http", status);
     }
 
-    fn example_commands(_: &Herd, endpoint: &str) -> Vec<String> {
-        vec![format!("curl {endpoint}/")]
+    fn example_commands(_: &Herd) -> Vec<String> {
+        Vec::new()
     }
 }
 

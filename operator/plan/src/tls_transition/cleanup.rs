@@ -3,14 +3,14 @@
 
 use serde_json::Value;
 
+use crate::pool::build::CERTIFICATE_COMPONENT;
 use crate::{Action, DependencyReader, Pool};
 
 /// The deletions that remain before the standby side can be forgotten.
 pub(super) fn deletions(pool: &Pool, reader: &mut DependencyReader<'_>) -> Vec<Action> {
     let state = &pool.tls_state;
     let Some(old) = state
-        .standby
-        .as_ref()
+        .standby_certificate()
         .filter(|it| it.is_managed() && state.is_last_phase())
     else {
         return Vec::new();
@@ -27,9 +27,13 @@ pub(super) fn deletions(pool: &Pool, reader: &mut DependencyReader<'_>) -> Vec<A
             && certificate.as_ref().is_none_or(is_owned)
             && secret["metadata"]["annotations"]["cert-manager.io/certificate-name"] == old.secret
     };
+    let is_generated = |secret: &Value| {
+        let metadata = serde::Deserialize::deserialize(&secret["metadata"]);
+        metadata.is_ok_and(|it| pool.owner.has_generated(&it, CERTIFICATE_COMPONENT))
+    };
     let secret = reader.get("secrets", &old.secret);
     let published = reader.get("configmaps", &format!("{}-ca", state.base));
-    let published = published.filter(|_| state.ca_config_map().is_none());
+    let published = published.filter(|_| state.published_ca().is_none());
     let objects = [
         (
             "cert-manager.io/v1",
@@ -39,7 +43,7 @@ pub(super) fn deletions(pool: &Pool, reader: &mut DependencyReader<'_>) -> Vec<A
         (
             "v1",
             "Secret",
-            secret.filter(|it| is_owned(it) || is_issued(it)),
+            secret.filter(|it| is_generated(it) || is_issued(it)),
         ),
         ("v1", "ConfigMap", published.filter(is_owned)),
     ];

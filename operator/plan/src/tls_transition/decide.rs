@@ -3,11 +3,11 @@
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use quorate_api::TlsPhase::{Accepting, Closing, Preparing, Switching};
-use quorate_api::{ConditionType, Status, condition, remove_condition, set_condition};
+use quorate_api::{ConditionType, Status, TlsClients, condition, remove_condition, set_condition};
 
 use super::cleanup::deletions;
 use super::secrets::authorities;
-use super::state::{Source, TlsState, has_peers};
+use super::state::{Source, TlsState};
 use crate::binding::{CA_ENTRY, ca_digest, lagging};
 use crate::planted::planted;
 use crate::pool::{rollout, version_numbers};
@@ -19,8 +19,8 @@ use crate::{
 /// Annotation of a resource: the phase in which a change stays, for clients that are not bound.
 const HOLD: &str = "quorate.dev/hold-tls-phase";
 
-/// The first version of the members that has `--tls-mode`.
-const TLS_MODE_SINCE: [u64; 2] = [0, 5];
+/// The first version of the members that has `--client-tls-mode`.
+const CLIENT_MODE_SINCE: [u64; 2] = [0, 7];
 
 /// The inputs of one step.
 pub(crate) struct Transition<'a> {
@@ -58,12 +58,12 @@ impl Transition<'_> {
         let state = self.state();
         let status = decision.status.common();
         // A member that is down reports nothing, and may come back with plaintext.
-        status.insecure |= state.is_changing() && state.accepts_plaintext();
+        status.insecure |= state.peers_accept_plaintext();
         if decision.stage.is_none() {
             return;
         }
         if !state.is_changing() {
-            status.tls = (status.tls.is_some() || state.active.is_some()).then(|| state.record());
+            status.tls = Some(state.record());
             remove_condition(&mut status.conditions, ConditionType::PlaintextAccess);
             return;
         }
@@ -97,7 +97,7 @@ impl Transition<'_> {
         let Some(phase) = state.phase else {
             return enter(state.next());
         };
-        let skips_overlap = self.skips_overlap(status);
+        let skips_overlap = self.skips_overlap();
         match state.reverted() {
             Some(_) if phase == Closing && skips_overlap => return enter(state.without_overlap()),
             Some(back) => return enter(back),
@@ -126,7 +126,7 @@ impl Transition<'_> {
             return enter(state.without_overlap());
         }
         // An issuer change does not wait here, because it may be what repairs the members.
-        if !is_rolled_out && (phase != Preparing || self.involves_plaintext()) {
+        if !is_rolled_out && (phase != Preparing || state.issuers().is_none()) {
             return Outcome::Wait("waiting for all members to be updated and ready".into());
         }
         if phase == Preparing {
@@ -134,10 +134,6 @@ impl Transition<'_> {
         }
         self.late_clients(status, events)
             .map_or_else(|| enter(state.next()), Outcome::Hold)
-    }
-
-    fn involves_plaintext(&self) -> bool {
-        self.state().active.is_none() || self.state().standby.is_none()
     }
 
     fn certificate_error(&self) -> Option<&str> {
@@ -151,21 +147,22 @@ impl Transition<'_> {
         )
     }
 
-    fn lacks_tls_mode(&self, status: &Status) -> bool {
+    fn lacks_client_mode(&self, status: &Status) -> bool {
         let version = status.current_version.as_deref().map(version_numbers);
-        self.involves_plaintext()
-            && version.is_some_and(|it| !it.is_empty() && it[..] < TLS_MODE_SINCE[..])
+        self.state().needs_client_mode()
+            && version.is_some_and(|it| !it.is_empty() && it[..] < CLIENT_MODE_SINCE[..])
     }
 
     /// Whether one restart makes the change, because an overlap is needless or impossible.
-    fn skips_overlap(&self, status: &Status) -> bool {
-        if self.involves_plaintext() {
-            return self.lacks_tls_mode(status) && !has_peers(self.pools);
+    fn skips_overlap(&self) -> bool {
+        if self.state().issuers().is_none() {
+            return false;
         }
         // No member could restart with the old certificate.
         let is_broken = self.state().phase == Some(Accepting) && self.certificate_error().is_some();
         let both = authorities(self.state(), &mut self.observed.dependencies.reader());
-        is_broken || both.is_some_and(|[first, second]| first == second)
+        let has_same_ca = both.is_some_and(|[first, second]| first == second);
+        is_broken || has_same_ca && !self.state().changes_clients()
     }
 
     fn is_rolled_out(&self, status: &Status) -> bool {
@@ -194,16 +191,15 @@ impl Transition<'_> {
 
     /// Ends `Preparing` once the members can accept both sides.
     fn prepare(&self, status: &mut Status, events: &mut Vec<Event>) -> Outcome {
-        if self.lacks_tls_mode(status) {
+        if self.lacks_client_mode(status) {
             return Outcome::Wait(
-                "members before 0.5.0 cannot accept both plaintext and TLS: update spec.image"
+                "members before 0.7.0 cannot combine mutual TLS with plaintext clients: update spec.image"
                     .into(),
             );
         }
         let state = self.state();
         let next = Outcome::Enter(Box::new(state.next()));
-        let issuers = state.active.as_ref().zip(state.standby.as_ref());
-        let Some((old, new)) = issuers.filter(|_| !self.observed.omits_secrets) else {
+        let Some([old, new]) = state.issuers().filter(|_| !self.observed.omits_secrets) else {
             return next;
         };
         let mut reader = self.observed.dependencies.reader();
@@ -267,14 +263,19 @@ impl Transition<'_> {
         }
         // Members of other resources reload the bundle, so they report its name instead of its content.
         let digests = [self.stored_bundle(), state.bundle()].map(|it| it.as_deref().map(ca_digest));
-        let late = lagging(&self.observed.clients, |loaded| {
-            if self.involves_plaintext() {
-                loaded.tls == state.active.is_some()
-            } else {
-                loaded.ca_digest.is_some() && digests.contains(&loaded.ca_digest)
+        let clients = &self.observed.clients;
+        let late = match state.phase? {
+            Switching if state.changes_clients() => {
+                lagging(clients, |loaded| loaded.tls == state.clients_use_tls())
             }
-        });
-        if late.is_empty() || self.involves_plaintext() != (state.phase == Some(Switching)) {
+            Accepting if state.issuers().is_some() && state.clients_use_tls() => {
+                lagging(clients, |it| {
+                    it.ca_digest.is_some() && digests.contains(&it.ca_digest)
+                })
+            }
+            _ => return None,
+        };
+        if late.is_empty() {
             return None;
         }
         let late = late.join(", ");
@@ -303,7 +304,7 @@ impl Transition<'_> {
             condition.message = message.into();
         }
         let type_ = ConditionType::PlaintextAccess;
-        match state.phase.filter(|_| state.accepts_plaintext()) {
+        match state.phase.filter(|_| state.accepts_unwanted_plaintext()) {
             Some(phase) => set_condition(
                 conditions,
                 type_,
@@ -322,7 +323,13 @@ fn describe(state: &TlsState) -> String {
     let side = |source: Option<&Source>| {
         source.map_or_else(
             || "plaintext".into(),
-            |it| format!("TLS from the Secret {}", it.secret),
+            |it| match it.spec.clients {
+                TlsClients::Tls => format!("TLS from the Secret {}", it.secret),
+                TlsClients::Plaintext => format!(
+                    "plaintext clients, and peers with TLS from the Secret {}",
+                    it.secret
+                ),
+            },
         )
     };
     let active = side(state.active.as_ref());

@@ -1,4 +1,5 @@
-//! Turns TLS on or off, or changes its issuer, on a running resource.
+//! Changes the issuer or the clients' transport of a running resource, and gives certificates to
+//! members from before 0.7.0.
 //!
 //! Pods and bindings are built from `status.tls`, which follows `spec.tls` one phase at a time. A
 //! phase is stored before it takes effect, and ends only when every member runs it. So members are
@@ -11,7 +12,7 @@
 //! | `Switching` | new | both |
 //! | `Closing`, none | new | new |
 //!
-//! Either side may be plaintext. The table is symmetric, so a change is reverted by going back up.
+//! Client ports follow the same table. The old side may have no certificate. The table is symmetric, so a change is reverted by going back up.
 
 mod cleanup;
 mod decide;
@@ -23,4 +24,4 @@ pub(crate) use decide::Transition;
 pub use secrets::admin_secret_name;
 pub(crate) use secrets::{bundle, volume};
 pub use state::TlsState;
-pub(crate) use state::{apply, is_active, restore};
+pub(crate) use state::{apply, clients_use_tls, restore};

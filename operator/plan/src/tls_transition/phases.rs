@@ -28,7 +28,7 @@ impl TlsState {
     pub(super) fn next(&self) -> Self {
         match self.phase {
             None => Self {
-                standby: self.target_source(),
+                standby: Some(self.target_source()),
                 ..self.entering(Preparing)
             },
             Some(Preparing) if planted!(SkipsAcceptingPhase) && !self.is_last_phase() => {
@@ -70,6 +70,7 @@ mod tests {
 
     use super::*;
 
+    /// Whether a peer or a bound client that has the state `client` can connect.
     fn accepts(server: &TlsState, client: &TlsState) -> bool {
         server.active == client.active
             || matches!(server.phase, Some(Accepting | Switching))
@@ -77,15 +78,16 @@ mod tests {
     }
 
     /// Tries every sequence of edits. `running` has the states that members may still have.
-    fn explore(state: &TlsState, running: &[TlsState], targets: &[Option<Tls>], depth: u32) {
+    fn explore(state: &TlsState, running: &[TlsState], targets: &[Tls], depth: u32) {
         for other in running {
             assert!(
                 accepts(state, other) && accepts(other, state),
                 "{state:?}\n{other:?}"
             );
         }
-        if let Some(standby) = &state.standby {
-            assert_ne!(state.secret(), Some(standby.secret.as_str()));
+        if let Some((active, standby)) = state.active.as_ref().zip(state.standby.as_ref()) {
+            let has_same_issuer = active.spec.cert_manager == standby.spec.cert_manager;
+            assert_eq!(active.secret == standby.secret, has_same_issuer);
         }
         let steps = std::iter::successors(Some(state.clone()), |it| {
             it.is_changing()
@@ -107,15 +109,16 @@ mod tests {
 
     #[test]
     fn members_can_connect_whenever_the_spec_is_edited() {
-        let targets = json!([null, { "issuer": "Operator" }, { "certManager": { "issuerRef": { "name": "a" } } }]);
-        let targets: Vec<Option<Tls>> = serde_json::from_value(targets).unwrap();
+        let targets = json!([{}, { "clients": "Plaintext" }, { "certManager": { "issuerRef": { "name": "a" } } }]);
+        let targets: Vec<Tls> = serde_json::from_value(targets).unwrap();
         for first in &targets {
-            explore(
-                &TlsState::of("a".into(), first.as_ref(), None),
-                &[],
-                &targets,
-                7,
-            );
+            let state = TlsState::of("a".into(), first, None);
+            explore(&state, &[], &targets, 7);
+            let without_certificate = TlsState {
+                active: None,
+                ..state
+            };
+            explore(&without_certificate, &[], &targets, 7);
         }
     }
 }

@@ -3,19 +3,17 @@
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::{Pod, Secret, Volume};
 
-use super::state::TlsState;
+use super::state::{TlsState, VOLUME};
 use crate::binding::CA_ENTRY;
 use crate::pool::build::projection;
 use crate::{DependencyReader, Pool};
-
-const VOLUME: &str = "tls";
 
 /// The CAs of both issuers. They are sorted, so that switching sides restarts no client.
 pub(super) fn authorities(
     state: &TlsState,
     reader: &mut DependencyReader<'_>,
 ) -> Option<[String; 2]> {
-    let sides = [state.active.as_ref()?, state.standby.as_ref()?];
+    let sides = state.issuers()?;
     let [active, standby] = sides.map(|it| reader.secret_text(&it.secret, CA_ENTRY).ok());
     let mut both = [active?, standby?];
     both.sort();

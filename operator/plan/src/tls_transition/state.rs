@@ -3,11 +3,14 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
-use quorate_api::{RolloutPhase, Status, Tls, TlsPhase, TlsSource, TlsStatus};
+use quorate_api::{RolloutPhase, Status, Tls, TlsClients, TlsPhase, TlsSource, TlsStatus};
 use serde_json::{Value, json};
 
 use crate::common::tls::secret_name;
 use crate::{Audience, Pool};
+
+/// The volume with the certificate.
+pub(super) const VOLUME: &str = "tls";
 
 /// Annotation of a StatefulSet: a copy of `status.tls`, where the spec does not imply it.
 const RECORD: &str = "quorate.dev/tls";
@@ -27,32 +30,36 @@ impl Source {
     fn has_issuer_of(&self, spec: &Tls) -> bool {
         match &spec.secret_name {
             Some(name) => *name == self.secret,
-            None => spec.issuer == self.spec.issuer && spec.cert_manager == self.spec.cert_manager,
+            None => self.is_managed() && spec.cert_manager == self.spec.cert_manager,
         }
+    }
+
+    fn serves_clients(&self) -> bool {
+        self.spec.clients == TlsClients::Tls
     }
 }
 
-/// The TLS configuration that a resource runs. `None` stands for plaintext on either side.
+/// The TLS configuration that a resource runs. A side is `None` if its members have no certificate.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct TlsState {
     /// The resource's name with its kind's tag.
     pub(super) base: String,
-    pub(super) target: Option<Tls>,
+    pub(super) target: Tls,
     pub(super) active: Option<Source>,
     pub(super) standby: Option<Source>,
     pub(super) phase: Option<TlsPhase>,
 }
 
 impl TlsState {
-    pub(crate) fn of(base: String, target: Option<&Tls>, status: Option<&Status>) -> Self {
+    pub(crate) fn of(base: String, target: &Tls, status: Option<&Status>) -> Self {
         let named = |spec: Tls| Source {
             secret: secret_name(&spec, &base),
             spec,
         };
         let specified = Self {
             base: base.clone(),
-            target: target.cloned(),
-            active: target.cloned().map(named),
+            target: target.clone(),
+            active: Some(named(target.clone())),
             ..Self::default()
         };
         let Some(status) = status else {
@@ -85,8 +92,11 @@ impl TlsState {
         }
         // Names and lifetimes change in place.
         for source in state.active.iter_mut().chain(&mut state.standby) {
-            if let Some(target) = target.filter(|target| source.has_issuer_of(target)) {
-                source.spec = target.clone();
+            if source.has_issuer_of(target) {
+                source.spec = Tls {
+                    clients: source.spec.clients,
+                    ..target.clone()
+                };
             }
         }
         state
@@ -96,10 +106,11 @@ impl TlsState {
     /// the spec does not replace cert-manager.
     fn without_cert_manager(&self) -> Option<Self> {
         let old = self.active.as_ref()?;
-        let stays = (self.target.as_ref()).is_some_and(|it| it.cert_manager.is_some());
-        let is_replaced = old.spec.cert_manager.is_some() && !stays && !self.is_target(Some(old));
+        let stays = self.target.cert_manager.is_some();
+        let is_replaced =
+            old.spec.cert_manager.is_some() && !stays && !old.has_issuer_of(&self.target);
         is_replaced.then(|| Self {
-            active: self.target_source(),
+            active: Some(self.target_source()),
             standby: Some(old.clone()),
             phase: Some(TlsPhase::Preparing),
             ..self.clone()
@@ -121,8 +132,9 @@ impl TlsState {
 
     /// Whether the running spec alone leads to this state.
     fn is_implied(&self) -> bool {
-        let mut active = self.active.iter();
-        self.phase.is_none() && active.all(|it| it.secret == secret_name(&it.spec, &self.base))
+        let active = self.active.as_ref();
+        self.phase.is_none()
+            && active.is_some_and(|it| it.secret == secret_name(&it.spec, &self.base))
     }
 
     /// The annotations of a StatefulSet, for [`restore`].
@@ -131,20 +143,21 @@ impl TlsState {
     }
 
     pub(super) fn is_target(&self, side: Option<&Source>) -> bool {
-        match (side, &self.target) {
-            (Some(source), Some(target)) => source.has_issuer_of(target),
-            (side, target) => side.is_none() && target.is_none(),
-        }
+        side.is_some_and(|it| {
+            it.has_issuer_of(&self.target) && it.spec.clients == self.target.clients
+        })
     }
 
     /// Two issuers cannot share a Secret, so managed certificates alternate between two names.
-    pub(super) fn target_source(&self) -> Option<Source> {
-        let spec = self.target.clone()?;
+    pub(super) fn target_source(&self) -> Source {
+        let spec = self.target.clone();
         let mut secret = secret_name(&spec, &self.base);
-        if self.secret() == Some(secret.as_str()) {
-            secret += "-alt";
+        match &self.active {
+            Some(active) if active.has_issuer_of(&spec) => secret.clone_from(&active.secret),
+            Some(active) if active.secret == secret => secret += "-alt",
+            _ => {}
         }
-        Some(Source { secret, spec })
+        Source { secret, spec }
     }
 
     pub(crate) fn is_changing(&self) -> bool {
@@ -155,16 +168,86 @@ impl TlsState {
         matches!(self.phase, Some(TlsPhase::Accepting | TlsPhase::Switching))
     }
 
-    /// Whether any member may accept plaintext.
-    pub(crate) fn accepts_plaintext(&self) -> bool {
+    /// The sides that some member may still run.
+    fn sides(&self) -> impl Iterator<Item = Option<&Source>> {
         let uses_standby = self.accepts_both() || self.phase == Some(TlsPhase::Closing);
-        self.active.is_none() || uses_standby && self.standby.is_none()
+        let standby = uses_standby.then_some(self.standby.as_ref());
+        [self.active.as_ref()].into_iter().chain(standby)
+    }
+
+    /// Whether any member may accept plaintext on its peer and admin ports.
+    pub(crate) fn peers_accept_plaintext(&self) -> bool {
+        self.sides().any(|side| side.is_none())
+    }
+
+    /// Whether a change is in progress, during which some port accepts plaintext although the spec
+    /// does not allow it.
+    pub(crate) fn accepts_unwanted_plaintext(&self) -> bool {
+        let wants_tls = self.target.clients == TlsClients::Tls;
+        self.peers_accept_plaintext() || wants_tls && !self.sides().all(serves_clients)
+    }
+
+    /// The weaker settings that the spec must also be valid with, until that plaintext ends.
+    pub(crate) fn with_remaining_plaintext(&self) -> Option<Tls> {
+        // Without certificates, members share no CA with another resource.
+        let issuer = Some(&self.target).filter(|_| !self.peers_accept_plaintext());
+        self.accepts_unwanted_plaintext().then(|| Tls {
+            clients: TlsClients::Plaintext,
+            ..issuer.cloned().unwrap_or_default()
+        })
+    }
+
+    /// Whether bindings and endpoints tell clients to use TLS.
+    pub fn clients_use_tls(&self) -> bool {
+        serves_clients(self.active.as_ref())
+    }
+
+    /// Whether clients use plaintext only until a change has switched them.
+    pub(crate) fn awaits_client_tls(&self) -> bool {
+        self.target.clients == TlsClients::Tls && !self.clients_use_tls()
+    }
+
+    /// Whether the two sides of a change differ in what clients speak.
+    pub(super) fn changes_clients(&self) -> bool {
+        self.clients_use_tls() != serves_clients(self.standby.as_ref())
+    }
+
+    /// Both sides of a change, if each has a certificate of its own.
+    pub(super) fn issuers(&self) -> Option<[&Source; 2]> {
+        let sides = [self.active.as_ref()?, self.standby.as_ref()?];
+        (sides[0].secret != sides[1].secret).then_some(sides)
+    }
+
+    /// Whether members need `--client-tls-mode` in some phase of the change.
+    pub(super) fn needs_client_mode(&self) -> bool {
+        let mut sides = self.active.iter().chain(&self.standby);
+        sides.any(|it| !it.serves_clients())
+    }
+
+    /// The value of `--client-tls-mode`. `None` if client ports behave as peer ports do.
+    fn client_mode(&self) -> Option<&'static str> {
+        if !self.accepts_both() {
+            let active = self.active.as_ref();
+            return active.filter(|it| !it.serves_clients()).map(|_| "disable");
+        }
+        let mode = if self.changes_clients() {
+            "allow"
+        } else {
+            "disable"
+        };
+        self.needs_client_mode().then_some(mode)
     }
 
     /// Whether the next certificate may be missing only because it has not been issued yet.
     pub(crate) fn awaits_issuer(&self) -> bool {
         self.phase == Some(TlsPhase::Preparing)
-            && self.standby.as_ref().is_some_and(Source::is_managed)
+            && self.standby_certificate().is_some_and(Source::is_managed)
+    }
+
+    /// The standby side, unless it has the active side's certificate.
+    pub(super) fn standby_certificate(&self) -> Option<&Source> {
+        let standby = self.standby.as_ref();
+        standby.filter(|it| self.secret() != Some(&it.secret))
     }
 
     /// The certificate that members present. Pods that run users' code are only clients.
@@ -179,8 +262,7 @@ impl TlsState {
     /// The certificates to issue and renew, the active one first.
     pub(crate) fn managed(&self) -> impl Iterator<Item = &Source> {
         let standby = self
-            .standby
-            .iter()
+            .standby_certificate()
             .filter(|it| self.accepts_both() || self.is_target(Some(it)));
         self.active
             .iter()
@@ -188,7 +270,7 @@ impl TlsState {
             .filter(|it| it.is_managed())
     }
 
-    /// The Secret with the certificate, if clients use TLS.
+    /// The Secret with the members' certificate, if they have one.
     pub fn secret(&self) -> Option<&str> {
         Some(&self.active.as_ref()?.secret)
     }
@@ -208,16 +290,21 @@ impl TlsState {
 
     /// The Secret with the CAs of both issuers, while both are trusted.
     pub(crate) fn bundle(&self) -> Option<String> {
-        (self.accepts_both() && !self.accepts_plaintext()).then(|| self.bundle_name())
+        (self.accepts_both() && self.issuers().is_some()).then(|| self.bundle_name())
     }
 
     /// The Secret whose `ca.crt` clients must trust, if they use TLS.
     pub fn ca_secret(&self) -> Option<String> {
-        self.bundle().or_else(|| self.secret().map(Into::into))
+        let secret = self.bundle().or_else(|| self.secret().map(Into::into));
+        secret.filter(|_| self.clients_use_tls())
     }
 
     /// The ConfigMap with the same `ca.crt`, if the certificate is managed.
     pub fn ca_config_map(&self) -> Option<String> {
+        self.published_ca().filter(|_| self.clients_use_tls())
+    }
+
+    pub(super) fn published_ca(&self) -> Option<String> {
         self.active
             .as_ref()?
             .is_managed()
@@ -225,7 +312,11 @@ impl TlsState {
     }
 }
 
-/// The spec of a resource without `status.tls`: it never had TLS, or an older operator ran it.
+fn serves_clients(side: Option<&Source>) -> bool {
+    side.is_some_and(Source::serves_clients)
+}
+
+/// The spec of a resource without `status.tls`, which an older operator ran.
 fn running_spec(status: &Status) -> Option<Value> {
     let progress = status.rollout.as_ref().and_then(|it| it.progress.as_ref());
     let is_rolled_back = progress.is_some_and(|it| it.phase == RolloutPhase::RolledBack);
@@ -235,20 +326,19 @@ fn running_spec(status: &Status) -> Option<Value> {
 }
 
 /// Whether clients must be told to use TLS.
-pub(crate) fn is_active(spec: Option<&Tls>, status: &Status) -> bool {
-    TlsState::of(String::new(), spec, Some(status))
-        .active
-        .is_some()
+pub(crate) fn clients_use_tls(spec: &Tls, status: &Status) -> bool {
+    TlsState::of(String::new(), spec, Some(status)).clients_use_tls()
 }
 
-pub(super) fn has_peers(pools: &[Pool]) -> bool {
+fn has_peers(pools: &[Pool]) -> bool {
     let mut ports = pools.iter().flat_map(|pool| &pool.program.ports);
     ports.any(|port| port.audience == Audience::Members)
 }
 
 /// Replaces the specified TLS settings of the pools with those of the current phase.
 pub(crate) fn apply(mut pools: Vec<Pool>, status: Option<&Status>) -> Vec<Pool> {
-    let state = TlsState::of(pools[0].owner.base_name(), pools[0].tls.as_ref(), status);
+    let specified = pools[0].tls.as_ref().expect("every spec has tls");
+    let state = TlsState::of(pools[0].owner.base_name(), specified, status);
     // Without peers the modes do not differ, which saves a restart.
     let mode = if state.active.is_none() && has_peers(&pools) {
         "allow"
@@ -257,8 +347,14 @@ pub(crate) fn apply(mut pools: Vec<Pool>, status: Option<&Status>) -> Vec<Pool> 
     };
     for pool in &mut pools {
         let is_client = pool.credentials.runs_user_code;
-        if state.accepts_both() && state.accepts_plaintext() && !is_client {
+        if state.accepts_both() && state.peers_accept_plaintext() && !is_client {
             pool.flags.push(format!("--tls-mode={mode}"));
+        }
+        if let Some(mode) = state
+            .client_mode()
+            .filter(|_| pool.port("client").is_some())
+        {
+            pool.flags.push(format!("--client-tls-mode={mode}"));
         }
         pool.common.tls = state.mounted(is_client).map(|it| it.spec.clone());
         pool.common.tls_state = state.clone();
@@ -271,8 +367,15 @@ pub(crate) fn restore(resource: &mut Value, sets: &BTreeMap<String, StatefulSet>
     let mut records = sets
         .values()
         .filter_map(|set| set.metadata.annotations.as_ref()?.get(RECORD));
+    let record = records.find_map(|it| serde_json::from_str::<TlsStatus>(it).ok());
+    // Operators before 0.7.0 recorded nothing for members without a certificate.
+    let pods = sets
+        .values()
+        .filter_map(|set| set.spec.as_ref()?.template.spec.as_ref());
+    let mut volumes = pods.flat_map(|pod| pod.volumes.iter().flatten());
+    let is_plaintext = volumes.clone().next().is_some() && volumes.all(|it| it.name != VOLUME);
     if resource["status"]["tls"].is_null()
-        && let Some(record) = records.find_map(|it| serde_json::from_str::<TlsStatus>(it).ok())
+        && let Some(record) = record.or(is_plaintext.then(TlsStatus::default))
     {
         resource["status"]["tls"] = json!(record);
     }

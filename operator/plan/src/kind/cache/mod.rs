@@ -27,7 +27,8 @@ use quorate_wire::cache::{CacheMemberStatus, Reshard};
 use quorate_wire::{FailoverRequest, GroupRequest};
 use serde_json::Value;
 
-use crate::common::auth::{export, with_password};
+use crate::common::auth::with_password;
+use crate::common::connect::connect;
 use crate::group::{self, Voters};
 use crate::pool::{
     self, BackupSource, Durability, Independent, KindNames, Member, MemberSet, PhaseResult, Pool,
@@ -255,7 +256,7 @@ impl StatefulKind for Caches {
     }
 
     fn report_status(resource: &Cache, pools: &[&ObservedMembers<'_>], status: &mut CacheStatus) {
-        let is_tls = crate::tls_transition::is_active(resource.spec.tls.as_ref(), &status.common);
+        let is_tls = crate::tls_transition::clients_use_tls(&resource.spec.tls, &status.common);
         let scheme = if is_tls { "rediss" } else { "redis" };
         pool::report_status(pools, scheme, &mut status.common);
         status.members = pool::member_entries(pools, member_status);
@@ -267,25 +268,11 @@ impl StatefulKind for Caches {
     }
 
     /// A write and a read, by redis-cli.
-    fn example_commands(resource: &Cache, endpoint: &str) -> Vec<String> {
-        let spec = &resource.spec;
-        let mut lines = Vec::new();
-        if let Some(auth) = &spec.auth {
-            lines.push(export("REDISCLI_AUTH", auth, &resource.metadata));
-        }
-        let trust = match spec.tls {
-            Some(_) => " --cacert ca.crt",
-            None => "",
-        };
-        // Follow cluster redirects.
-        let follow = match spec.mode {
-            CacheMode::Standalone | CacheMode::Replicated => "",
-            CacheMode::Cluster => " -c",
-        };
-        let client = format!("redis-cli{follow} -u {endpoint}{trust}");
-        lines.push(format!("{client} set greeting hello"));
-        lines.push(format!("{client} get greeting"));
-        lines
+    fn example_commands(resource: &Cache) -> Vec<String> {
+        vec![
+            connect(resource, "redis-cli set greeting hello"),
+            connect(resource, "redis-cli get greeting"),
+        ]
     }
 }
 
@@ -339,51 +326,5 @@ fn member_status(common: MemberSummary, member: &Member<'_>) -> CacheMember {
             .as_ref()
             .and_then(CacheMemberStatus::hit_percent)
             .map(saturating),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    fn of(spec: serde_json::Value, endpoint: &str) -> Vec<String> {
-        let resource = json!({
-            "apiVersion": "quorate.dev/v1alpha1", "kind": "Cache",
-            "metadata": { "name": "a", "namespace": "n" }, "spec": spec,
-        });
-        Caches::example_commands(&serde_json::from_value(resource).unwrap(), endpoint)
-    }
-
-    #[test]
-    fn example_commands_can_be_pasted() {
-        assert_eq!(
-            of(json!({}), "redis://127.0.0.2:6379"),
-            [
-                "redis-cli -u redis://127.0.0.2:6379 set greeting hello",
-                "redis-cli -u redis://127.0.0.2:6379 get greeting",
-            ]
-        );
-        let cluster = of(
-            json!({ "mode": "Cluster", "shards": 3 }),
-            "redis://127.0.0.2:6379",
-        );
-        assert_eq!(
-            cluster[1],
-            "redis-cli -c -u redis://127.0.0.2:6379 get greeting"
-        );
-        let secured = of(
-            json!({ "tls": { "secretName": "s" }, "auth": { "secretName": "p" } }),
-            "rediss://127.0.0.2:6379",
-        );
-        assert!(
-            secured[0].contains("quorate get secret p -n n"),
-            "{secured:?}"
-        );
-        assert_eq!(
-            secured[2],
-            "redis-cli -u rediss://127.0.0.2:6379 --cacert ca.crt get greeting"
-        );
     }
 }

@@ -3,12 +3,13 @@
 use quorate_api::cache::{AppendFsync, CachePersistence};
 use quorate_api::spec::{CommonFields, KindSpec};
 use quorate_api::{
-    Acknowledge, Auth, Cache, CacheAcl, CacheLimits, CacheMode, CacheOrigin, Eviction, quantity,
+    Acknowledge, Cache, CacheAcl, CacheLimits, CacheMode, CacheOrigin, Eviction, quantity,
 };
 use quorate_wire::DataSettings;
 use quorate_wire::cache::TRUNCATE_LOG;
 
 use super::constants::{NAMES, POOL};
+use crate::common::auth::password_secret;
 use crate::common::backup::BackupPlan;
 use crate::common::check::{Checked, ValidationErrors};
 use crate::common::data_settings::{limit, ranked, size};
@@ -32,7 +33,8 @@ pub struct ValidCache {
     pub(super) ttl_jitter_percent: i32,
     pub(super) hot_key_requests: i32,
     pub(super) limits: Checked<CacheLimits>,
-    pub(super) auth: Option<Auth>,
+    /// The Secret with the password. `None` if clients are anonymous.
+    pub(super) auth: Option<String>,
     pub(super) acl: Option<CacheAcl>,
     pub(super) notify_keyspace_events: Option<String>,
     pub(super) tier_bytes: Option<u128>,
@@ -143,6 +145,7 @@ pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>>
     allowed_hosts.extend(pod_patterns(&common.owner, POOL, env));
     let annotations = resource.metadata.annotations.as_ref();
     let valid = ValidCache {
+        auth: password_secret(&spec.auth, &common.owner.base_name()),
         common,
         mode: spec.mode,
         shards: spec.shards,
@@ -153,7 +156,6 @@ pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>>
         ttl_jitter_percent: spec.ttl_jitter_percent,
         hot_key_requests: spec.hot_key_requests,
         limits: Checked::new(spec.limits.clone()),
-        auth: spec.auth.clone(),
         acl: spec.acl.clone(),
         notify_keyspace_events: spec.notify_keyspace_events.clone(),
         tier_bytes,

@@ -1,8 +1,9 @@
 //! The Service Binding of a CommitLog.
 
+use super::CommitLogs;
 use crate::binding::{Auth, BindingSpec, Protocol, Request, generated_user};
-use crate::common::auth::USERS_VOLUME;
-use crate::{DependencyReader, TokenSecret};
+use crate::common::auth::{APPLICATION, USERS_VOLUME, generated_secret};
+use crate::{DependencyReader, StatefulKind, TokenSecret};
 
 pub(super) const BINDING: BindingSpec = BindingSpec {
     ports: &[("client", Protocol::Kafka), ("http", Protocol::Http)],
@@ -12,7 +13,9 @@ pub(super) const BINDING: BindingSpec = BindingSpec {
 
 /// The generated or wanted user, or else the only one that is no super user.
 fn authenticate(request: &Request<'_>, reader: &mut DependencyReader<'_>) -> Result<Auth, String> {
-    let (auth, wanted) = (&request.spec["auth"], request.login.user);
+    let base = request.pools[0].owner.base_name();
+    let auth = CommitLogs::auth(request.spec, &base);
+    let wanted = request.login.user;
     let generated = request.login.generated_user();
     let Some(secret) = request.pools[0].secret(USERS_VOLUME) else {
         return match wanted {
@@ -20,7 +23,7 @@ fn authenticate(request: &Request<'_>, reader: &mut DependencyReader<'_>) -> Res
                 Err("`access` needs its auth.usersSecretName".into())
             }
             Some(_) => Err("`user` needs its auth.usersSecretName".into()),
-            // With `auth`, clients bring their own certificates.
+            // Unless they are anonymous, clients bring their own certificates.
             None => Ok(Auth::Anonymous),
         };
     };
@@ -32,6 +35,7 @@ fn authenticate(request: &Request<'_>, reader: &mut DependencyReader<'_>) -> Res
         }
         return Ok(Auth::User { name, password });
     }
+    let wanted = wanted.or((secret == generated_secret(&base)).then_some(APPLICATION));
     let is_super_user = |name: &str| {
         let principals = auth["superUsers"].as_array();
         principals.is_some_and(|all| all.contains(&format!("User:{name}").into()))

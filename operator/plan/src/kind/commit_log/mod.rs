@@ -12,6 +12,7 @@ mod drain;
 mod example;
 mod listener;
 mod oauth;
+mod users;
 mod validate;
 
 use jiff::Timestamp;
@@ -20,6 +21,7 @@ use quorate_wire::GroupRequest;
 use quorate_wire::commit_log::{CommitLogMemberStatus, Resize};
 use serde_json::Value;
 
+use crate::common::connect::connect;
 use crate::group::{self, GroupSpec, Voters};
 use crate::pool::{
     self, BackupSource, Durability, KindNames, Member, Pool, PoolName, Problem, Program, saturating,
@@ -114,6 +116,11 @@ impl StatefulKind for CommitLogs {
 
     fn validate(resource: &CommitLog, env: &Env) -> Result<ValidCommitLog, Vec<Invalid>> {
         validate(resource, env)
+    }
+
+    fn auth(spec: &Value, base: &str) -> Value {
+        let auth = serde::Deserialize::deserialize(&spec["auth"]).unwrap_or_default();
+        serde_json::json!(users::resolved(&auth, base))
     }
 
     fn warnings(resource: &CommitLog) -> Vec<String> {
@@ -313,46 +320,17 @@ impl StatefulKind for CommitLogs {
         pools: &[&ObservedMembers<'_>],
         status: &mut CommitLogStatus,
     ) {
-        let is_tls = crate::tls_transition::is_active(resource.spec.tls.as_ref(), &status.common);
+        let is_tls = crate::tls_transition::clients_use_tls(&resource.spec.tls, &status.common);
         let scheme = if is_tls { "kafka+ssl" } else { "kafka" };
         pool::report_status(pools, scheme, &mut status.common);
         status.brokers = pool::member_entries(pools, broker_status);
     }
 
     /// A record written and read, by kcat.
-    fn example_commands(resource: &CommitLog, endpoint: &str) -> Vec<String> {
-        let address = endpoint
-            .split_once("://")
-            .map_or(endpoint, |(_, address)| address);
-        // The certificate has DNS names, but the endpoint is an IP address.
-        let security = match resource.spec.tls {
-            Some(_) => {
-                " -X security.protocol=ssl -X ssl.ca.location=ca.crt -X ssl.endpoint.identification.algorithm=none"
-            }
-            None => "",
-        };
-        let login = match &resource.spec.auth {
-            None => String::new(),
-            Some(auth) if auth.users_secret_name.is_none() => {
-                " -X ssl.certificate.location=client.crt -X ssl.key.location=client.key".into()
-            }
-            Some(_) => {
-                let transport = if security.is_empty() {
-                    "plaintext"
-                } else {
-                    "ssl"
-                };
-                let credentials =
-                    r#"-X sasl.username="$KAFKA_USER" -X sasl.password="$KAFKA_PASSWORD""#;
-                format!(
-                    " -X security.protocol=sasl_{transport} -X sasl.mechanism=SCRAM-SHA-512 {credentials}"
-                )
-            }
-        };
-        let client = format!("kcat -b {address}{security}{login} -t greetings");
+    fn example_commands(resource: &CommitLog) -> Vec<String> {
         vec![
-            format!("echo hello | {client} -P"),
-            format!("{client} -C -e -q"),
+            connect(resource, "sh -c 'echo hello | kcat -P -t greetings'"),
+            connect(resource, "kcat -C -e -q -t greetings"),
         ]
     }
 }
@@ -379,39 +357,5 @@ fn broker_status(common: MemberSummary, member: &Member<'_>) -> CommitLogBroker 
         partitions: own.as_ref().map(|own| saturating(own.partitions)),
         offline_partitions: own.as_ref().map(|own| saturating(own.offline_partitions)),
         lagging_partitions: own.as_ref().map(|own| saturating(own.lagging_partitions)),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    fn of(spec: serde_json::Value, endpoint: &str) -> Vec<String> {
-        let resource = json!({
-            "apiVersion": "quorate.dev/v1alpha1", "kind": "CommitLog",
-            "metadata": { "name": "a", "namespace": "n" }, "spec": spec,
-        });
-        CommitLogs::example_commands(&serde_json::from_value(resource).unwrap(), endpoint)
-    }
-
-    #[test]
-    fn example_commands_can_be_pasted() {
-        assert_eq!(
-            of(json!({}), "kafka://127.0.0.2:9092"),
-            [
-                "echo hello | kcat -b 127.0.0.2:9092 -t greetings -P",
-                "kcat -b 127.0.0.2:9092 -t greetings -C -e -q",
-            ]
-        );
-        let secured = of(
-            json!({ "tls": { "secretName": "s" } }),
-            "kafka+ssl://127.0.0.2:9092",
-        );
-        assert!(
-            secured[1].contains("-b 127.0.0.2:9092 -X security.protocol=ssl"),
-            "{secured:?}"
-        );
     }
 }

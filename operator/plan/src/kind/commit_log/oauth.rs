@@ -14,7 +14,7 @@ const CA_VOLUME: &str = "quorate-oauth-ca";
 const CA_DIR: &str = "/etc/quorate-oauth-ca";
 
 pub(super) fn check(spec: &CommitLogSpec, errors: &mut ValidationErrors) {
-    let Some(oauth) = spec.auth.as_ref().and_then(|it| it.oauth.as_ref()) else {
+    let Some(oauth) = &spec.auth.oauth else {
         return;
     };
     let url = &oauth.jwks_url;

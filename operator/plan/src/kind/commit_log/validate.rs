@@ -10,7 +10,7 @@ use quorate_wire::DataSettings;
 use super::constants::{NAMES, POOL};
 use super::declarations::{self, file::DeclarationsFile};
 use super::listener::recorded_addresses;
-use super::oauth;
+use super::{oauth, users};
 use crate::common::backup::BackupPlan;
 use crate::common::check::{Checked, ValidationErrors};
 use crate::common::data_settings::limit;
@@ -73,6 +73,7 @@ pub fn validate(resource: &CommitLog, env: &Env) -> Result<ValidCommitLog, Vec<I
     declarations::validate::check(resource, &mut errors);
     oauth::check(spec, &mut errors);
     let valid = ValidCommitLog {
+        auth: users::resolved(&spec.auth, &common.owner.base_name()),
         declarations: DeclarationsFile::of(resource),
         external_listener,
         external_addresses: recorded_addresses(resource).to_vec(),
@@ -81,7 +82,6 @@ pub fn validate(resource: &CommitLog, env: &Env) -> Result<ValidCommitLog, Vec<I
         common,
         brokers: spec.brokers,
         rebalance: spec.rebalance.clone().unwrap_or_default(),
-        auth: spec.auth.clone(),
         topics: Checked::new(spec.topics.clone()),
         limits: Checked::new(spec.limits.clone()),
     };

@@ -23,8 +23,7 @@ use quorate_api::{GeoStore, GeoStoreStatus, Status};
 use quorate_wire::geo_store::{GeoStoreMemberStatus, Topology};
 use serde_json::Value;
 
-use crate::common::auth::export;
-use crate::common::curl::curl;
+use crate::common::connect::{curl, data};
 use crate::pool::{BackupSource, Durability, KindNames, Pool, PoolName};
 use crate::slo::{AlertSpec, DiskReserve, Indicator, KindPanels, RequestClass};
 use crate::{
@@ -162,29 +161,13 @@ impl StatefulKind for GeoStores {
     }
 
     /// An increment of one counter in each region, then its sum and the divergence, by curl. The endpoints come from the status.
-    fn example_commands(resource: &GeoStore, _: &str) -> Vec<String> {
-        let (meta, auth) = (&resource.metadata, resource.spec.auth.as_ref());
-        let password = auth.map_or("", |_| r#" --oauth2-bearer "$PASSWORD""#);
-        let recorded = || resource.status.iter().flat_map(|status| &status.regions);
-        let clients = regions(resource).into_iter().filter_map(|region| {
-            let status = recorded().find(|status| status.name == region.spec.name)?;
-            let (curl, url) = curl(NAMES, region.pool, meta, status.endpoints.first()?);
-            Some((region.spec.name, curl + password, url))
-        });
-        let clients: Vec<_> = clients.collect();
-        let mut lines = Vec::from_iter(auth.map(|auth| export("PASSWORD", auth, meta)));
-        for ((region, curl, url), by) in clients.iter().zip([5, 3, 7].iter().cycle()) {
-            lines.push(format!("# region {region}"));
-            lines.push(format!(
-                r#"{curl} --data '{{"by": {by}}}' {url}/v1/keys/visits/increment"#
-            ));
-        }
-        if let Some((_, curl, url)) = clients.first() {
-            lines.push("# the sum, in any region".to_owned());
-            lines.push(format!("{curl} {url}/v1/keys/visits"));
-            lines.push(format!("{curl} {url}/divergence"));
-        }
-        lines
+    fn example_commands(resource: &GeoStore) -> Vec<String> {
+        let body = data(&serde_json::json!({ "by": 5 }));
+        vec![
+            curl(resource, &body, "/v1/keys/visits/increment"),
+            curl(resource, "", "/v1/keys/visits"),
+            curl(resource, "", "/divergence"),
+        ]
     }
 }
 

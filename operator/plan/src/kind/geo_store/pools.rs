@@ -8,7 +8,7 @@ use quorate_wire::geo_store::{self as wire, ORDINAL, Topology};
 use super::constants::{BINARY, PORTS, TOPOLOGY_FILE};
 use super::regions::Region;
 use super::validate::ValidGeoStore;
-use crate::common::auth::with_password;
+use crate::common::auth::{password_secret, with_password};
 use crate::common::check::Checked;
 use crate::common::hosts::pod_host;
 use crate::pool::{ExternalPort, LiveFile, Pool, Port, Problem, Program};
@@ -58,7 +58,8 @@ pub(super) fn pools(valid: &ValidGeoStore) -> Vec<Pool> {
             startup_timeout_seconds: STARTUP_TIMEOUT_SECONDS,
             problems: &PROBLEMS,
         };
-        let mut program = with_password(program, spec.auth.as_ref());
+        let password = password_secret(&spec.auth, &valid.common.owner.base_name());
+        let mut program = with_password(program, password.as_ref());
         if valid.common.backup.is_enabled() {
             // The admin listener accepts only the member's own names.
             let host = pod_host(

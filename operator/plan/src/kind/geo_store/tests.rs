@@ -269,20 +269,6 @@ fn the_scale_subresource_describes_a_region_that_follows_replicas() {
 }
 
 #[test]
-fn example_commands_use_every_region() {
-    let resource: GeoStore = parse(Scenario::new().resource);
-    assert_eq!(
-        GeoStores::example_commands(&resource, "")[..4],
-        [
-            "# region eu",
-            r#"curl --data '{"by": 5}' http://127.0.0.1:8082/v1/keys/visits/increment"#,
-            "# region us",
-            r#"curl --data '{"by": 3}' http://127.0.0.4:8082/v1/keys/visits/increment"#,
-        ]
-    );
-}
-
-#[test]
 fn only_a_store_that_never_served_starts_without_unreachable_members() {
     for (was_ready, keys, expected) in [(false, 0, true), (true, 0, false), (false, 1, false)] {
         let mut it = Scenario::new();

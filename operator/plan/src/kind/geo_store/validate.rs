@@ -47,7 +47,7 @@ pub fn validate(resource: &GeoStore, env: &Env) -> Result<ValidGeoStore, Vec<Inv
         errors.labels(&path, &region.node_selector);
     }
     if (spec.member_service.is_some() || !spec.remote_regions.is_empty())
-        && spec.tls.as_ref().is_some_and(|tls| tls.issuer.is_some())
+        && spec.tls.is_issued_by_operator()
     {
         errors.add(
             "spec.tls.issuer",

@@ -131,7 +131,7 @@ impl StatefulKind for JobQueues {
         status::report(resource, pools, status);
     }
 
-    fn example_commands(resource: &JobQueue, _: &str) -> Vec<String> {
+    fn example_commands(resource: &JobQueue) -> Vec<String> {
         let meta = &resource.metadata;
         let mut flags = format!("--of {}", meta.name.as_deref().unwrap_or_default());
         if let Some(namespace) = meta

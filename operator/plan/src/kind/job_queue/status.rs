@@ -22,7 +22,7 @@ pub(super) fn report(
     pools: &[&ObservedMembers<'_>],
     status: &mut JobQueueStatus,
 ) {
-    let is_tls = crate::tls_transition::is_active(resource.spec.tls.as_ref(), &status.common);
+    let is_tls = crate::tls_transition::clients_use_tls(&resource.spec.tls, &status.common);
     let scheme = if is_tls { "https" } else { "http" };
     pool::report_status(pools, scheme, &mut status.common);
     let Some((schedulers, pools)) = pools.split_first() else {

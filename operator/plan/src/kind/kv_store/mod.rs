@@ -17,8 +17,8 @@ use quorate_wire::GroupRequest;
 use quorate_wire::kv_store::Resize;
 use serde_json::Value;
 
-use crate::common::auth::{export, with_password};
-use crate::common::curl::curl;
+use crate::common::auth::with_password;
+use crate::common::connect::curl;
 use crate::group::Voters;
 use crate::pool::{BackupSource, Durability, KindNames, Pool, PoolName, Problem, Program};
 use crate::reason::Reason;
@@ -134,17 +134,10 @@ impl StatefulKind for KvStores {
     }
 
     /// A write and a read, by curl.
-    fn example_commands(resource: &KvStore, endpoint: &str) -> Vec<String> {
-        let (mut curl, url) = curl(NAMES, POOL, &resource.metadata, endpoint);
-        let mut lines = Vec::new();
-        if let Some(auth) = &resource.spec.auth {
-            lines.push(export("PASSWORD", auth, &resource.metadata));
-            curl += r#" --oauth2-bearer "$PASSWORD""#;
-        }
-        lines.extend([
-            format!("{curl} -X PUT --data 'hello' {url}/kv/greeting"),
-            format!("{curl} '{url}/kv/greeting?consistency=strong'"),
-        ]);
-        lines
+    fn example_commands(resource: &KvStore) -> Vec<String> {
+        vec![
+            curl(resource, "-X PUT --data hello", "/kv/greeting"),
+            curl(resource, "", "/kv/greeting"),
+        ]
     }
 }

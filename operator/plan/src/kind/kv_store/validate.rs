@@ -4,10 +4,11 @@
 use std::collections::BTreeMap;
 
 use quorate_api::spec::KindSpec;
-use quorate_api::{Auth, KvStore, KvStoreDynamoDb, KvStoreLimits, KvStoreRanges, KvStoreWrites};
+use quorate_api::{KvStore, KvStoreDynamoDb, KvStoreLimits, KvStoreRanges, KvStoreWrites};
 use quorate_wire::DataSettings;
 
 use super::constants::NAMES;
+use crate::common::auth::password_secret;
 use crate::common::backup::BackupPlan;
 use crate::common::check::{Checked, ValidationErrors};
 use crate::common::data_settings::names;
@@ -26,7 +27,8 @@ pub struct ValidKvStore {
     pub(super) dynamodb: KvStoreDynamoDb,
     pub(super) ranges: Checked<KvStoreRanges>,
     pub(super) limits: Checked<KvStoreLimits>,
-    pub(super) auth: Option<Auth>,
+    /// The Secret with the password. `None` if clients are anonymous.
+    pub(super) auth: Option<String>,
 }
 
 /// The rules of the CRD.
@@ -50,6 +52,7 @@ pub fn validate(resource: &KvStore, env: &Env) -> Result<ValidKvStore, Vec<Inval
     );
     let tables = spec.tables.iter();
     errors.into_result(ValidKvStore {
+        auth: password_secret(&spec.auth, &common.owner.base_name()),
         common,
         replicas: spec.replicas,
         replication_factor: spec.replication_factor,
@@ -57,7 +60,6 @@ pub fn validate(resource: &KvStore, env: &Env) -> Result<ValidKvStore, Vec<Inval
         dynamodb: spec.dynamodb.unwrap_or_default(),
         ranges: Checked::new(spec.ranges.clone()),
         limits: Checked::new(spec.limits.clone()),
-        auth: spec.auth.clone(),
     })
 }
 

@@ -16,8 +16,8 @@ use quorate_api::{RaftCluster, RaftClusterStatus, Status};
 use quorate_wire::GroupRequest;
 use serde_json::Value;
 
-use crate::common::auth::{export, with_password};
-use crate::common::curl::curl;
+use crate::common::auth::with_password;
+use crate::common::connect::curl;
 use crate::group::{self, Voters};
 use crate::pool::{BackupSource, Durability, KindNames, Pool, PoolName, Program};
 use crate::slo::{AlertSpec, DiskReserve, KindPanels, RequestClass};
@@ -140,23 +140,11 @@ impl StatefulKind for RaftClusters {
     }
 
     /// A write and a read, by curl.
-    fn example_commands(resource: &RaftCluster, endpoint: &str) -> Vec<String> {
-        let (mut curl, url) = curl(
-            legacy::names_of(resource),
-            POOL,
-            &resource.metadata,
-            endpoint,
-        );
-        let mut lines = Vec::new();
-        if let Some(auth) = &resource.spec.auth {
-            lines.push(export("PASSWORD", auth, &resource.metadata));
-            curl += r#" --oauth2-bearer "$PASSWORD""#;
-        }
-        lines.extend([
-            format!("{curl} -X PUT --data 'hello' {url}/kv/greeting"),
-            format!("{curl} {url}/kv/greeting"),
-        ]);
-        lines
+    fn example_commands(resource: &RaftCluster) -> Vec<String> {
+        vec![
+            curl(resource, "-X PUT --data hello", "/kv/greeting"),
+            curl(resource, "", "/kv/greeting"),
+        ]
     }
 }
 
@@ -175,39 +163,5 @@ impl KindStatus for RaftClusterStatus {
 
     fn has_served(&mut self) -> bool {
         self.common.stable.is_some()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    fn of(spec: serde_json::Value, endpoint: &str) -> Vec<String> {
-        let resource = json!({
-            "apiVersion": "quorate.dev/v1alpha1", "kind": "RaftCluster",
-            "metadata": { "name": "a", "namespace": "n" }, "spec": spec,
-        });
-        RaftClusters::example_commands(&serde_json::from_value(resource).unwrap(), endpoint)
-    }
-
-    #[test]
-    fn example_commands_can_be_pasted() {
-        assert_eq!(
-            of(json!({}), "http://127.0.0.2:7070"),
-            [
-                "curl -X PUT --data 'hello' http://127.0.0.2:7070/kv/greeting",
-                "curl http://127.0.0.2:7070/kv/greeting",
-            ]
-        );
-        let secured = of(
-            json!({ "tls": { "secretName": "s" } }),
-            "https://127.0.0.2:7070",
-        );
-        assert_eq!(
-            secured[1],
-            "curl --cacert ca.crt --connect-to ::127.0.0.2: https://a-rcl-client.n.svc:7070/kv/greeting"
-        );
     }
 }

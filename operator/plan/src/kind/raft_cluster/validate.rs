@@ -7,6 +7,7 @@ use quorate_wire::DataSettings;
 
 use super::constants::POOL;
 use super::legacy;
+use crate::common::auth::password_secret;
 use crate::common::backup::BackupPlan;
 use crate::common::check::{Checked, ValidationErrors};
 use crate::common::data_settings::limit;
@@ -27,7 +28,8 @@ pub struct ValidRaftCluster {
     pub(super) limits: Checked<api::RaftClusterLimits>,
     pub(super) etcd: Option<api::RaftClusterEtcd>,
     pub(super) history: Option<api::RaftClusterHistory>,
-    pub(super) auth: Option<api::Auth>,
+    /// The Secret with the password. `None` if clients are anonymous.
+    pub(super) auth: Option<String>,
     pub(super) allowed_hosts: Vec<String>,
     pub(super) allowed_origins: Vec<String>,
     /// Whether the first release created it; see [`legacy`].
@@ -64,6 +66,7 @@ pub fn validate(resource: &RaftCluster, env: &Env) -> Result<ValidRaftCluster, V
         .as_ref()
         .and_then(|status| status.common.rebuild.as_ref());
     let valid = ValidRaftCluster {
+        auth: password_secret(&spec.auth, &common.owner.base_name()),
         common: CommonSpec { backup, ..common },
         survivor: rebuild
             .filter(|it| it.phase == api::RebuildPhase::Starting)
@@ -76,7 +79,6 @@ pub fn validate(resource: &RaftCluster, env: &Env) -> Result<ValidRaftCluster, V
         allowed_origins,
         etcd: spec.etcd.clone(),
         history: spec.history.clone(),
-        auth: spec.auth.clone(),
         is_legacy: legacy::is_legacy(resource),
     };
     errors.into_result(valid)

@@ -18,8 +18,8 @@ use quorate_api::{
 use quorate_wire::GroupRequest;
 use quorate_wire::rate_limiter::RateLimiterMemberStatus;
 
-use crate::common::auth::{export, with_password};
-use crate::common::curl::curl;
+use crate::common::auth::with_password;
+use crate::common::connect::{curl, data};
 use crate::group::{self, Voters};
 use crate::pool::{
     self, BackupSource, Durability, KindNames, Member, Pool, PoolName, Problem, Program, Secret,
@@ -196,7 +196,7 @@ impl StatefulKind for RateLimiters {
         pools: &[&ObservedMembers<'_>],
         status: &mut RateLimiterStatus,
     ) {
-        let is_tls = crate::tls_transition::is_active(resource.spec.tls.as_ref(), &status.common);
+        let is_tls = crate::tls_transition::clients_use_tls(&resource.spec.tls, &status.common);
         let scheme = if is_tls { "https" } else { "http" };
         pool::report_status(pools, scheme, &mut status.common);
         status.members = pool::member_entries(pools, member_status);
@@ -204,28 +204,21 @@ impl StatefulKind for RateLimiters {
     }
 
     /// A check, an explain request and a permit, by curl.
-    fn example_commands(resource: &RateLimiter, endpoint: &str) -> Vec<String> {
-        let (mut curl, url) = curl(NAMES, POOL, &resource.metadata, endpoint);
-        let mut lines = Vec::new();
-        if let Some(auth) = &resource.spec.auth {
-            lines.push(export("PASSWORD", auth, &resource.metadata));
-            curl += r#" --oauth2-bearer "$PASSWORD""#;
-        }
-        let body = r#"{"descriptor": {"remote_address": "192.0.2.1"}}"#;
-        lines.push(format!("{curl} -i --data '{body}' {url}/api/v1/check"));
-        lines.push(format!("{curl} --data '{body}' {url}/api/v1/explain"));
-        if let Some(service) = resource
+    fn example_commands(resource: &RateLimiter) -> Vec<String> {
+        let body = data(&serde_json::json!({ "descriptor": { "remote_address": "192.0.2.1" } }));
+        let mut lines = vec![
+            curl(resource, &format!("-i {body}"), "/api/v1/check"),
+            curl(resource, &body, "/api/v1/explain"),
+        ];
+        let mut services = resource
             .spec
             .backpressure
             .iter()
-            .flat_map(|it| &it.services)
-            .next()
-        {
-            lines.push(format!(
-                r#"{curl} --data '{{"service": "{}"}}' {url}/api/v1/permits"#,
-                service.name
-            ));
-            lines.push(format!("{curl} {url}/api/v1/services"));
+            .flat_map(|it| &it.services);
+        if let Some(service) = services.next() {
+            let body = data(&serde_json::json!({ "service": service.name }));
+            lines.push(curl(resource, &body, "/api/v1/permits"));
+            lines.push(curl(resource, "", "/api/v1/services"));
         }
         lines
     }
@@ -272,30 +265,5 @@ fn member_status(common: MemberSummary, member: &Member<'_>) -> RateLimiterMembe
         rules_version: own.as_ref().map(|own| saturating(own.rules_version)),
         counters: own.as_ref().map(|own| saturating(own.counters)),
         refused: own.as_ref().map(|own| saturating(own.refused)),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn example_commands_can_be_pasted() {
-        let resource = json!({
-            "apiVersion": "quorate.dev/v1alpha1", "kind": "RateLimiter",
-            "metadata": { "name": "a", "namespace": "n" }, "spec": {},
-        });
-        let resource: RateLimiter = serde_json::from_value(resource).unwrap();
-        assert_eq!(
-            RateLimiters::example_commands(&resource, "http://127.0.0.2:8081")[0],
-            r#"curl -i --data '{"descriptor": {"remote_address": "192.0.2.1"}}' http://127.0.0.2:8081/api/v1/check"#
-        );
-        let secured = RateLimiters::example_commands(&resource, "https://127.0.0.2:8081").remove(1);
-        assert!(
-            secured.ends_with(" https://a-rlm-client.n.svc:8081/api/v1/explain"),
-            "{secured}"
-        );
     }
 }

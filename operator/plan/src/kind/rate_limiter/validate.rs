@@ -2,10 +2,11 @@
 
 use quorate_api::rate_limiter::Backpressure;
 use quorate_api::spec::{CommonFields, KindSpec};
-use quorate_api::{Auth, RateLimitRule, RateLimiter, RateLimiterLimits, RateLimiterMode};
+use quorate_api::{RateLimitRule, RateLimiter, RateLimiterLimits, RateLimiterMode};
 use quorate_wire::rate_limiter as wire;
 
 use super::constants::NAMES;
+use crate::common::auth::password_secret;
 use crate::common::check::{Checked, ValidationErrors, is_dns_subdomain};
 use crate::common::endpoint::locate;
 use crate::common::memory::{MIB, with_memory};
@@ -27,7 +28,8 @@ pub struct ValidRateLimiter {
     /// The Secret with the administrator's password.
     pub(super) policy_secret: Option<String>,
     pub(super) response_headers: bool,
-    pub(super) auth: Option<Auth>,
+    /// The Secret with the password. `None` if clients are anonymous.
+    pub(super) auth: Option<String>,
     pub(super) limits: Checked<RateLimiterLimits>,
 }
 
@@ -79,6 +81,7 @@ pub fn validate(resource: &RateLimiter, env: &Env) -> Result<ValidRateLimiter, V
     let storage = (spec.mode == RateLimiterMode::Cluster).then_some(&spec.storage);
     let status = resource.status.as_ref().map(|status| &status.common);
     let valid = ValidRateLimiter {
+        auth: password_secret(&spec.auth, &common.owner.base_name()),
         common: CommonSpec::checked(NAMES, resource, raw, storage, env, &mut errors),
         mode: spec.mode,
         replicas: spec.replicas,
@@ -87,7 +90,6 @@ pub fn validate(resource: &RateLimiter, env: &Env) -> Result<ValidRateLimiter, V
         backpressure: Checked::new(backpressure),
         policy_secret,
         response_headers: spec.response_headers,
-        auth: spec.auth.clone(),
         limits: Checked::new(spec.limits.clone()),
     };
     errors.into_result(valid)

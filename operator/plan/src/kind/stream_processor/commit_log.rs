@@ -26,11 +26,11 @@ fn resolve(resource: &mut Value, log: Option<&Value>) {
     if let Some(log) = log {
         let mut running = log.clone();
         running["spec"] = running_spec(log);
+        running["spec"]["auth"] = Erased::<CommitLogs>::new().auth(log);
         if log["status"]["overlap"]["anonymousBindings"] == true {
             running["spec"]["auth"] = Value::Null;
         }
-        let log = &running;
-        let auth = &log["spec"]["auth"];
+        let auth = &running["spec"]["auth"];
         let principals = auth["superUsers"].as_array().into_iter().flatten();
         let mut users = principals.filter_map(|it| it.as_str()?.strip_prefix("User:"));
         resolved.found = true;

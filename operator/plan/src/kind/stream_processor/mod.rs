@@ -22,8 +22,8 @@ use quorate_wire::GroupRequest;
 use quorate_wire::stream_processor::{self as wire, Job};
 use serde_json::{Value, json};
 
-use crate::common::auth::{export, with_password};
-use crate::common::curl::curl;
+use crate::common::auth::with_password;
+use crate::common::connect::curl;
 use crate::group::Voters;
 use crate::pool::{BackupSource, Durability, KindNames, Pool, PoolName, Problem, Program};
 use crate::reason::Reason;
@@ -215,14 +215,7 @@ impl StatefulKind for StreamProcessors {
     }
 
     /// The job's status and its stateful operators, by curl.
-    fn example_commands(resource: &StreamProcessor, endpoint: &str) -> Vec<String> {
-        let (mut curl, url) = curl(NAMES, POOL, &resource.metadata, endpoint);
-        let mut lines = Vec::new();
-        if let Some(auth) = &resource.spec.auth {
-            lines.push(export("PASSWORD", auth, &resource.metadata));
-            curl += r#" --oauth2-bearer "$PASSWORD""#;
-        }
-        lines.extend(["job", "state"].map(|path| format!("{curl} {url}/v1/{path}")));
-        lines
+    fn example_commands(resource: &StreamProcessor) -> Vec<String> {
+        Vec::from(["/v1/job", "/v1/state"].map(|path| curl(resource, "", path)))
     }
 }

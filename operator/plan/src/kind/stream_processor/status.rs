@@ -28,7 +28,7 @@ pub(super) fn report(
     pools: &[&ObservedMembers<'_>],
     status: &mut StreamProcessorStatus,
 ) {
-    let is_tls = crate::tls_transition::is_active(resource.spec.tls.as_ref(), &status.common);
+    let is_tls = crate::tls_transition::clients_use_tls(&resource.spec.tls, &status.common);
     let scheme = if is_tls { "https" } else { "http" };
     pool::report_status(pools, scheme, &mut status.common);
     let found = coordinator(pools[0]);

@@ -1,7 +1,6 @@
 //! The operator's validation of a StreamProcessor spec: the CRD's CEL rules, the script and its
 //! connections.
 
-use quorate_api::Auth;
 use quorate_api::spec::{CommonFields, KindSpec};
 use quorate_api::stream_processor::{DeliveryGuarantee, StreamProcessor, StreamProcessorLimits};
 use quorate_stream_sql::{Plan, compile};
@@ -12,6 +11,7 @@ use quorate_wire::stream_processor::{Guarantee, Job};
 use super::connections::Bindings;
 use super::constants::NAMES;
 use super::{commit_log, edit};
+use crate::common::auth::password_secret;
 use crate::common::backup::BackupPlan;
 use crate::common::check::{Checked, ValidationErrors};
 use crate::common::data_settings::{limit, ranked};
@@ -34,7 +34,8 @@ pub struct ValidStreamProcessor {
     pub(super) checkpoints: Option<(BackupLocation, StoreAccess)>,
     pub(super) freshness_objective_ms: i64,
     pub(super) limits: Checked<StreamProcessorLimits>,
-    pub(super) auth: Option<Auth>,
+    /// The Secret with the password. `None` if clients are anonymous.
+    pub(super) auth: Option<String>,
 }
 
 /// The rules of the CRD.
@@ -100,6 +101,7 @@ pub fn validate(
             .add_identity("spec.checkpoints", access, &mut errors);
     }
     let valid = ValidStreamProcessor {
+        auth: password_secret(&spec.auth, &common.owner.base_name()),
         replicas: spec.replicas,
         job: job(resource, env),
         edit,
@@ -108,7 +110,6 @@ pub fn validate(
         checkpoints,
         freshness_objective_ms: spec.freshness_objective_ms,
         limits: Checked::new(spec.limits.clone()),
-        auth: spec.auth.clone(),
     };
     errors.into_result(valid)
 }

@@ -130,10 +130,10 @@ pub(super) fn pending_grant(
         .then(|| generated_user::waiting_message(&user))
 }
 
-/// Whether an entry names rights in a CommitLog without `auth`, which restricts no client.
+/// Whether an entry names rights in a CommitLog with anonymous clients, which restricts no client.
 pub(super) fn ignores_access(used: &Use, reader: &mut DependencyReader<'_>) -> bool {
-    let log = kind(used).and_then(|it| reader.get(&it.names().plural, &used.name));
-    used.access.is_some() && log.is_some_and(|it| it["spec"]["auth"].is_null())
+    let auth = kind(used).and_then(|it| Some(it.auth(reader.get(&it.names().plural, &used.name)?)));
+    used.access.is_some() && auth.is_some_and(|it| it.is_null())
 }
 
 /// Whether a resource has been Ready and has a Ready pod. Several slow resources may never be Ready

@@ -14,7 +14,7 @@ use crate::common::tls;
 use crate::pool::Pool;
 use crate::{Env, Object, Owner};
 
-const COMPONENT: &str = "certificate";
+pub(crate) const COMPONENT: &str = "certificate";
 
 /// The certificate of a resource whose spec names no Secret.
 #[derive(Clone, Debug, PartialEq)]
@@ -72,7 +72,7 @@ impl ManagedCertificate {
     /// The Secret with this data, for the operator's own issuer.
     pub fn secret(&self, data: BTreeMap<String, Vec<u8>>) -> Secret {
         Secret {
-            metadata: self.owner.meta(self.name.clone(), COMPONENT),
+            metadata: self.owner.secret_meta(self.name.clone(), COMPONENT),
             data: Some(
                 data.into_iter()
                     .map(|(key, bytes)| (key, ByteString(bytes)))
@@ -82,14 +82,18 @@ impl ManagedCertificate {
         }
     }
 
-    /// Whether the resource owns this Secret.
+    /// Whether the operator issued this Secret for the resource.
     pub fn owns(&self, secret: &Secret) -> bool {
-        secret
-            .metadata
-            .owner_references
-            .iter()
-            .flatten()
-            .any(|owner| owner.uid == self.owner.uid())
+        self.owner.has_generated(&secret.metadata, COMPONENT)
+    }
+
+    /// The stored Secret with the data and the metadata of `new`.
+    pub fn updated(&self, live: &Secret, new: Secret) -> Secret {
+        Secret {
+            metadata: self.owner.updated_meta(&live.metadata, &new.metadata),
+            data: new.data,
+            ..live.clone()
+        }
     }
 
     /// The cert-manager Certificate. `None` if the operator is the issuer.

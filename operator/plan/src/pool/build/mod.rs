@@ -20,6 +20,7 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::core::v1::ServiceAccount;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
+pub(crate) use certificate::COMPONENT as CERTIFICATE_COMPONENT;
 pub use certificate::ManagedCertificate;
 pub(crate) use config::with_current_backup_file;
 pub(crate) use mounts::projection;
@@ -35,7 +36,7 @@ use crate::{Env, Object, PoolStage};
 pub(crate) fn build(pool: &Pool, pools: &[Pool], stage: &PoolStage, env: &Env) -> Vec<Object> {
     let services = [Some(services::peers(pool)), services::client(pool, env)];
     let mut config = config::config_map(pool);
-    // While TLS is turned off, pods of the previous revision still read the file.
+    // While a change from plaintext is reverted, pods of the previous revision still read the file.
     if allowed_peers::is_needed(pool) || pool.tls_state.is_changing() {
         let files = config.data.get_or_insert_default();
         files.insert(

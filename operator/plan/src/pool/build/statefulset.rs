@@ -256,7 +256,11 @@ fn environment(pool: &Pool, env: &Env) -> Vec<EnvVar> {
     let own = pool.program.environment.iter();
     variables.extend(own.map(|(name, value)| plain(name, value)));
     if let Some((name, port)) = pool.client_url_variable.zip(pool.port("client")) {
-        let scheme = pool.tls_state.secret().map_or("http", |_| "https");
+        let scheme = if pool.tls_state.clients_use_tls() {
+            "https"
+        } else {
+            "http"
+        };
         let host = format!("{}{CLIENT}.{}.svc", pool.set, pool.owner.namespace());
         variables.push(plain(name, &format!("{scheme}://{host}:{port}")));
     }
@@ -369,8 +373,8 @@ fn tls_files(pool: &Pool) -> Option<Vec<KeyToPath>> {
         false => pool
             .tls
             .as_ref()?
-            .issuer
-            .map(|_| &[CA_FILE, "tls.crt", "tls.key"])?,
+            .is_issued_by_operator()
+            .then_some(&[CA_FILE, "tls.crt", "tls.key"])?,
     };
     Some(
         keys.iter()

@@ -10,6 +10,7 @@ use sha2::{Digest, Sha256};
 
 use crate::common::owner::spec_version;
 use crate::digest::short;
+use crate::kind::commit_log::users;
 use crate::pool::build::network::pods;
 use crate::{BoundClient, Pool};
 
@@ -33,8 +34,8 @@ impl DeclarationsFile {
         let status = resource.status.as_ref();
         let recorded = status.and_then(|it| it.declarations.clone());
         let recorded = recorded.or_else(|| spec_digest(spec).map(|_| Default::default()))?;
-        let mut users: BTreeMap<_, _> =
-            spec.users.iter().map(|it| (&it.name, it.clone())).collect();
+        let declared = users::declared(spec);
+        let mut users: BTreeMap<_, _> = declared.iter().map(|it| (&it.name, it.clone())).collect();
         // A removed user is declared without rights.
         for name in &recorded.users {
             let user = users.entry(name).or_insert_with(|| DeclaredUser {
@@ -93,7 +94,11 @@ impl DeclarationsFile {
 
 /// A digest of what the spec itself declares, if anything.
 pub fn spec_digest(spec: &CommitLogSpec) -> Option<String> {
-    let declared = json!([spec.declared_topics, spec.deleted_topics, spec.users]);
+    let declared = json!([
+        spec.declared_topics,
+        spec.deleted_topics,
+        users::declared(spec)
+    ]);
     (declared != json!([[], [], []])).then(|| digest(&declared))
 }
 

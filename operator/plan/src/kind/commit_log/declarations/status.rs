@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 
 use super::file::{DeclarationsFile, spec_digest};
 use crate::fake::merge_patch;
+use crate::kind::commit_log::users;
 use crate::{BoundClient, Decision, Event, Observed, ObservedMembers, Reason};
 
 /// The field `declarations` of a broker's status.
@@ -67,9 +68,8 @@ pub fn update(
         Err(cause) => status.pending = Some(cause),
     }
     let has_new_rights = !observed.are_clients_unknown && set_applications(requested, status);
-    status
-        .users
-        .extend(resource.spec.users.iter().map(|it| it.name.clone()));
+    let declared = users::declared(&resource.spec);
+    status.users.extend(declared.into_iter().map(|it| it.name));
     // The current file still grants the rights of an application that has just left.
     let applications = status.applications.iter().chain(&before.applications);
     status.users.extend(applications.map(|it| it.user.clone()));

@@ -146,8 +146,8 @@ fn without_unit(name: &str, value: &str) -> Option<String> {
 fn check_users(spec: &CommitLogSpec, errors: &mut ValidationErrors) {
     let mut seen = BTreeSet::new();
     for (index, user) in spec.users.iter().enumerate() {
-        let Some(auth) = &spec.auth else {
-            return errors.add("spec.users", "needs spec.auth");
+        let Some(auth) = super::super::users::resolved(&spec.auth, "") else {
+            return errors.add("spec.users", "cannot be combined with auth.anonymous");
         };
         let field = format!("spec.users[{index}]");
         if user.name.starts_with("User:") {
