@@ -272,6 +272,8 @@ impl Parameters {
             batch_bytes: self.batch_bytes,
             maintenance_rows: self.maintenance_rows,
             verify_interval: self.verify_interval,
+            // The clients check how conditional writes merge.
+            requires_single_winner: false,
         }
     }
 }

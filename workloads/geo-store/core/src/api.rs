@@ -18,6 +18,9 @@ pub const MAX_RESPONSE_BYTES: usize = 8 << 20;
 pub const MAX_DEPTH: usize = 8;
 /// The keys, elements or fields in a page, if an HTTP or gRPC client gives no limit.
 pub const DEFAULT_PAGE_LIMIT: usize = 1000;
+/// The refusal of a request that promises one winner, if it could have several.
+pub const MULTIPLE_WINNERS: &str = "this request promises one winner, but replicas of a GeoStore could each grant it; \
+    use a Cache or a RaftCluster for it, or accept that with spec.allowMultipleWinners: true";
 
 /// The type of a key or map field. If concurrent writes create two types, the one listed last wins.
 #[derive(

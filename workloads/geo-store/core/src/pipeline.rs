@@ -66,6 +66,9 @@ pub struct Replies {
     /// Whether a later attempt may find the keys on one replica.
     #[prost(bool, tag = "5")]
     pub is_temporary: bool,
+    /// Whether the remote key space must refuse conditional writes, because it isolates nothing.
+    #[prost(bool, tag = "6")]
+    pub requires_single_winner: bool,
 }
 
 /// The effect of a `PUBLISH`. It is sent once to each member of the region, and is not stored.

@@ -1,6 +1,8 @@
 //! The Pub/Sub subscriptions on this member, and the messages that wait for each subscriber.
 
+use std::cmp::Reverse;
 use std::collections::{HashMap, VecDeque};
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
@@ -8,8 +10,9 @@ use quorate_geo_store_core::redis::Publication;
 use quorate_resp::glob;
 use tokio::sync::Notify;
 
-/// A subscriber that is this far behind is disconnected, as in Redis.
-const MAX_MAILBOX_BYTES: usize = 32 << 20;
+/// Limit on the unread messages of all subscribers. Beyond it, those that are furthest behind are
+/// disconnected.
+const MAX_UNREAD_BYTES: usize = 32 << 20;
 
 #[derive(Clone, Copy)]
 pub enum Kind {
@@ -20,11 +23,27 @@ pub enum Kind {
 /// By client ID.
 type Subscribers = HashMap<i64, Arc<Mailbox>>;
 /// A message, and the pattern that matched it.
-type Delivery = (Publication, Option<Bytes>);
+type Delivery = (Arc<Message>, Option<Bytes>);
 
-/// The subscribers by [`Kind`] and name.
 #[derive(Default)]
-pub struct Channels(Mutex<[HashMap<Bytes, Subscribers>; 2]>);
+pub struct Channels {
+    /// By [`Kind`] and name.
+    subscribers: Mutex<[HashMap<Bytes, Subscribers>; 2]>,
+    unread_bytes: Arc<AtomicUsize>,
+}
+
+/// A publication that its subscribers share. It counts once, until the last of them has read it.
+pub struct Message {
+    pub publication: Publication,
+    bytes: usize,
+    unread_bytes: Arc<AtomicUsize>,
+}
+
+impl Drop for Message {
+    fn drop(&mut self) {
+        self.unread_bytes.fetch_sub(self.bytes, Relaxed);
+    }
+}
 
 #[derive(Default)]
 pub struct Mailbox {
@@ -35,8 +54,8 @@ pub struct Mailbox {
 #[derive(Default)]
 struct Queue {
     deliveries: VecDeque<Delivery>,
-    /// It stays above the limit after an overflow.
     bytes: usize,
+    has_overflowed: bool,
 }
 
 /// Messages were dropped, so the connection must close.
@@ -44,12 +63,12 @@ pub struct Overflow;
 
 impl Channels {
     pub fn subscribe(&self, kind: Kind, name: Bytes, client: i64, mailbox: Arc<Mailbox>) {
-        let names = &mut lock(&self.0)[kind as usize];
+        let names = &mut lock(&self.subscribers)[kind as usize];
         names.entry(name).or_default().insert(client, mailbox);
     }
 
     pub fn unsubscribe(&self, kind: Kind, name: &[u8], client: i64) {
-        let names = &mut lock(&self.0)[kind as usize];
+        let names = &mut lock(&self.subscribers)[kind as usize];
         let subscribers = names.get_mut(name).expect("the client has subscribed");
         subscribers.remove(&client);
         if subscribers.is_empty() {
@@ -59,62 +78,147 @@ impl Channels {
 
     /// The number of channels or patterns with a subscriber.
     pub fn count(&self, kind: Kind) -> usize {
-        lock(&self.0)[kind as usize].len()
+        lock(&self.subscribers)[kind as usize].len()
     }
 
     pub fn count_subscribers(&self, channel: &[u8]) -> usize {
-        let mut count = 0;
-        self.for_each_match(channel, |subscribers, _| count += subscribers.len());
-        count
+        let [channels, patterns] = &*lock(&self.subscribers);
+        matches(channels, patterns, channel)
+            .map(|(it, _)| it.len())
+            .sum()
     }
 
     pub fn deliver(&self, publication: &Publication) {
-        self.for_each_match(&publication.channel, |subscribers, pattern| {
-            for mailbox in subscribers.values() {
-                mailbox.push((publication.clone(), pattern.cloned()));
-            }
+        let mut receivers = Vec::new();
+        // The lock is held while the mailboxes fill, so that no message follows an `UNSUBSCRIBE`.
+        let [channels, patterns] = &*lock(&self.subscribers);
+        for (subscribers, pattern) in matches(channels, patterns, &publication.channel) {
+            receivers.extend(subscribers.values().map(|mailbox| (mailbox, pattern)));
+        }
+        let bytes = size_of::<Message>()
+            + publication.channel.len()
+            + publication.payload.len()
+            + receivers.len() * size_of::<Delivery>();
+        self.unread_bytes.fetch_add(bytes, Relaxed);
+        let message = Arc::new(Message {
+            publication: publication.clone(),
+            bytes,
+            unread_bytes: Arc::clone(&self.unread_bytes),
         });
+        for (mailbox, pattern) in receivers {
+            mailbox.push((Arc::clone(&message), pattern.cloned()));
+        }
+        drop(message);
+        if self.is_over_limit() {
+            let subscribers = channels.values().chain(patterns.values());
+            self.drop_slowest(subscribers.flat_map(HashMap::values).collect());
+        }
     }
 
-    fn for_each_match(&self, channel: &[u8], mut visit: impl FnMut(&Subscribers, Option<&Bytes>)) {
-        let [channels, patterns] = &*lock(&self.0);
-        if let Some(subscribers) = channels.get(channel) {
-            visit(subscribers, None);
-        }
-        for (pattern, subscribers) in patterns {
-            if glob::matches(pattern, channel) {
-                visit(subscribers, Some(pattern));
-            }
+    fn is_over_limit(&self) -> bool {
+        self.unread_bytes.load(Relaxed) > MAX_UNREAD_BYTES
+    }
+
+    fn drop_slowest(&self, mut mailboxes: Vec<&Arc<Mailbox>>) {
+        mailboxes.sort_by_cached_key(|it| Reverse(lock(&it.queue).bytes));
+        for mailbox in mailboxes.into_iter().take_while(|_| self.is_over_limit()) {
+            mailbox.overflow();
         }
     }
+}
+
+/// The subscribers of a channel, with the pattern by which they match it.
+fn matches<'a>(
+    channels: &'a HashMap<Bytes, Subscribers>,
+    patterns: &'a HashMap<Bytes, Subscribers>,
+    channel: &'a [u8],
+) -> impl Iterator<Item = (&'a Subscribers, Option<&'a Bytes>)> {
+    let patterns = patterns
+        .iter()
+        .filter(move |(it, _)| glob::matches(it, channel));
+    let direct = channels.get(channel).map(|it| (it, None));
+    direct
+        .into_iter()
+        .chain(patterns.map(|(pattern, it)| (it, Some(pattern))))
 }
 
 impl Mailbox {
     fn push(&self, delivery: Delivery) {
         let mut queue = lock(&self.queue);
-        queue.bytes += size(&delivery);
-        if queue.bytes > MAX_MAILBOX_BYTES {
-            queue.deliveries = VecDeque::new();
-        } else {
+        if !queue.has_overflowed {
+            queue.bytes += delivery.0.bytes;
             queue.deliveries.push_back(delivery);
+            self.changed.notify_one();
         }
-        self.changed.notify_one();
+    }
+
+    /// Drops the unread messages, if there are any.
+    fn overflow(&self) {
+        let mut queue = lock(&self.queue);
+        if queue.bytes > 0 {
+            *queue = Queue {
+                has_overflowed: true,
+                ..Queue::default()
+            };
+            self.changed.notify_one();
+        }
     }
 
     pub fn pop(&self) -> Result<Option<Delivery>, Overflow> {
         let mut queue = lock(&self.queue);
-        if queue.bytes > MAX_MAILBOX_BYTES {
+        if queue.has_overflowed {
             return Err(Overflow);
         }
         let delivery = queue.deliveries.pop_front();
-        Ok(delivery.inspect(|it| queue.bytes -= size(it)))
+        Ok(delivery.inspect(|it| queue.bytes -= it.0.bytes))
     }
-}
-
-fn size((message, _): &Delivery) -> usize {
-    size_of::<Delivery>() + message.channel.len() + message.payload.len()
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn subscribe(channels: &Channels, channel: &str, client: i64) -> Arc<Mailbox> {
+        let mailbox = Arc::<Mailbox>::default();
+        let name = Bytes::copy_from_slice(channel.as_bytes());
+        channels.subscribe(Kind::Channel, name, client, Arc::clone(&mailbox));
+        mailbox
+    }
+
+    fn publish(channels: &Channels, channel: &str) {
+        channels.deliver(&Publication {
+            channel: Bytes::copy_from_slice(channel.as_bytes()),
+            payload: vec![0; 500_000].into(),
+        });
+    }
+
+    #[test]
+    fn stalled_subscribers_share_one_limit_and_a_reading_one_stays() {
+        let channels = Channels::default();
+        let stalled: Vec<_> = (0..40)
+            .map(|it| subscribe(&channels, &it.to_string(), it))
+            .collect();
+        let reading = subscribe(&channels, "read", 40);
+        for _ in 0..50 {
+            (0..40).for_each(|it| publish(&channels, &it.to_string()));
+            publish(&channels, "read");
+            assert!(matches!(reading.pop(), Ok(Some(_))));
+            let unread: usize = stalled.iter().map(|it| lock(&it.queue).bytes).sum();
+            assert!(unread <= MAX_UNREAD_BYTES, "{unread}");
+        }
+        assert_eq!(stalled.iter().filter(|it| it.pop().is_ok()).count(), 1);
+    }
+
+    #[test]
+    fn a_message_for_many_subscribers_counts_once() {
+        let channels = Channels::default();
+        let mailboxes: Vec<_> = (0..1000).map(|it| subscribe(&channels, "c", it)).collect();
+        publish(&channels, "c");
+        assert!(mailboxes.iter().all(|it| matches!(it.pop(), Ok(Some(_)))));
+        assert_eq!(channels.unread_bytes.load(Relaxed), 0);
+    }
 }

@@ -221,5 +221,6 @@ pub fn node_config(settings: &MemberSettings) -> anyhow::Result<Config> {
         batch_bytes: BATCH_BYTES,
         maintenance_rows: MAINTENANCE_ROWS,
         verify_interval: VERIFY_INTERVAL,
+        requires_single_winner: settings.single_winner,
     })
 }

@@ -55,6 +55,9 @@ pub struct MemberSettings {
     /// Whether a Redis transaction, script or command with several keys is refused if it cannot run isolated on one member
     #[arg(long, action = clap::ArgAction::Set, default_value_t = false)]
     pub strict_isolation: bool,
+    /// Whether a request that promises one winner, such as SET NX or a pop, is refused unless this is the store's only member
+    #[arg(long, action = clap::ArgAction::Set, default_value_t = false)]
+    pub single_winner: bool,
 
     /// Size of the read caches in bytes; with the default they also use what is free of the memory budget
     #[arg(long, default_value_t = DEFAULT_CACHE_BYTES)]

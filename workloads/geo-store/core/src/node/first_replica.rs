@@ -178,12 +178,14 @@ impl<S: Read> Node<S> {
             return Ok(());
         }
         let (awaited, scope) = (self.awaited_sources(&accepted), self.scope_of(&accepted));
+        let refuses_conditional_writes = self.refuses_conditional_writes();
         let mut keyspace = LocalKeyspace {
             replica: &mut self.replica,
             is_stable: &|of, dot| is_stable(&self.partitions, of, dot),
             now_ms: self.now.unix_ms,
             allowed,
             awaited,
+            refuses_conditional_writes,
             must_wait: false,
             used: PartitionSet::only(partition),
             deltas: Vec::with_capacity(pipeline.writes.min(512) as usize),
@@ -213,6 +215,7 @@ impl<S: Read> Node<S> {
                 || self
                     .all_partitions()
                     .any(|it| !self.replica.moved().contains(it)));
+        replies.requires_single_winner = replies.is_remote && self.config.requires_single_winner;
         self.commit(accepted.origin, request, used, &deltas, replies.into());
         published.into_iter().for_each(|it| self.publish(it));
         Ok(())

@@ -53,6 +53,8 @@ pub struct Config {
     /// Under constant writes version vectors are never equal, so each partition is also compared
     /// with a peer's this often.
     pub verify_interval: Duration,
+    /// Whether a request that promises one winner is refused if it could have several.
+    pub requires_single_winner: bool,
 }
 
 /// The time of a step.

@@ -47,6 +47,7 @@ mod regions;
 mod repair_source;
 mod reports;
 mod routing;
+mod single_winner;
 mod stability;
 mod state;
 mod status;

@@ -9,7 +9,7 @@ use super::message::{Forward, ForwardResponse, Message};
 use super::peer::Peer;
 use super::pending::{Accepted, Origin};
 use super::state::Node;
-use crate::api::{Error, Request, Response};
+use crate::api::{Error, MULTIPLE_WINNERS, Request, Response};
 use crate::causal::{Actor, Partition};
 use crate::partition_set::PartitionSet;
 use crate::proto;
@@ -31,6 +31,10 @@ impl<S: Read> Node<S> {
                     "the member has too many requests in progress".into(),
                 )),
             );
+            return Ok(());
+        }
+        if self.refuses_conditional_writes() && request.is_conditional_write() {
+            self.respond(origin, Err(Error::Invalid(MULTIPLE_WINNERS.into())));
             return Ok(());
         }
         let (partition, leaf) = self.replica.locate(&request.command);

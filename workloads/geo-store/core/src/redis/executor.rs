@@ -56,6 +56,8 @@ pub trait Keyspace {
     fn mode(&self) -> Mode;
     /// Whether the step has written as much as it may.
     fn is_full(&self) -> bool;
+    /// Whether the commands that promise one winner must fail.
+    fn refuses_conditional_writes(&self) -> bool;
     /// Runs a command on its one key, atomically.
     fn run_on_key(&mut self, run: KeyCommand, call: &mut Call<'_>) -> Result;
     /// Runs commands, and returns the last outcome of each.
@@ -96,7 +98,8 @@ pub fn execute(
     let result = if pipeline.is_transaction {
         let result = executor
             .atomically(&mut |executor| executor.transaction(pipeline, &mut replies.output));
-        reply_on_error(result, &mut replies.output, 0).map(|()| replies.count = pipeline.count())
+        reply_on_error(refusal_as_reply(result), &mut replies.output, 0)
+            .map(|()| replies.count = pipeline.count())
     } else {
         executor.pipeline(pipeline, &mut replies)
     };
@@ -118,6 +121,14 @@ pub fn reply_on_error(result: Result, out: &mut Vec<u8>, start: usize) -> Result
     Ok(())
 }
 
+/// Turns a refusal into a reply, once it has ended the transaction or script that caused it.
+fn refusal_as_reply(result: Result) -> Result {
+    match result {
+        Err(refusal @ Failure::MultipleWinners) => Err(refusal.to_string().into()),
+        result => result,
+    }
+}
+
 impl Executor<'_> {
     fn pipeline(&mut self, pipeline: &Pipeline, replies: &mut Replies) -> Result {
         let mut reader = pipeline.reader();
@@ -126,7 +137,9 @@ impl Executor<'_> {
             (pipeline.reads as usize * 96 + pipeline.writes as usize * 8).min(MAX_OUTPUT_BYTES),
         );
         while let Some(args) = reader.read() {
-            self.reply_to(args, pipeline.version(), &mut replies.output)?;
+            let start = replies.output.len();
+            let result = self.reply_to(args, pipeline.version(), &mut replies.output);
+            reply_on_error(refusal_as_reply(result), &mut replies.output, start)?;
             replies.count += 1;
             let is_slow = self
                 .scripts_since
@@ -144,6 +157,10 @@ impl Executor<'_> {
 
     fn transaction(&mut self, pipeline: &Pipeline, out: &mut Vec<u8>) -> Result {
         self.require_upgrade()?;
+        // A remote key space could not undo the commands before the refused one.
+        if self.keyspace.refuses_conditional_writes() && pipeline.is_conditional() {
+            return Err(Failure::MultipleWinners);
+        }
         // Watches name stored keys.
         self.database = 0;
         for watch in &pipeline.watches {
@@ -182,6 +199,9 @@ impl Executor<'_> {
         version: Version,
         out: &mut Vec<u8>,
     ) -> Result {
+        if self.keyspace.refuses_conditional_writes() && spec.is_conditional(args) {
+            return Err(Failure::MultipleWinners);
+        }
         let name = str::from_utf8(spec.name()).expect("the table's names are ASCII");
         let start = out.len();
         let mut call = Call {

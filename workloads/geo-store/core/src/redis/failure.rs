@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use quorate_store::StateError;
 
-use crate::api::{Error, MAX_RESPONSE_BYTES};
+use crate::api::{Error, MAX_RESPONSE_BYTES, MULTIPLE_WINNERS};
 use crate::replica::ReplicaError;
 
 pub type Result<T = ()> = std::result::Result<T, Failure>;
@@ -20,6 +20,9 @@ pub enum Failure {
     /// An error for the client, which starts with its code.
     #[error("{0}")]
     Reply(Cow<'static, str>),
+    /// The command could have several winners. It fails its whole transaction or script.
+    #[error("ERR {MULTIPLE_WINNERS}")]
+    MultipleWinners,
     /// The command cannot run within one step of this replica.
     #[error("TRYAGAIN the keys are moving between members")]
     NotLocal,

@@ -23,7 +23,9 @@ pub struct LocalKeyspace<'a, S> {
     pub allowed: PartitionSet,
     /// The sources whose moved keys have not all arrived.
     pub awaited: PartitionSet,
-    /// Whether a command was stopped by such a key.
+    /// See [`Keyspace::refuses_conditional_writes`].
+    pub refuses_conditional_writes: bool,
+    /// Whether a command was stopped by a key of an awaited source.
     pub must_wait: bool,
     /// The partitions that commands have used.
     pub used: PartitionSet,
@@ -58,6 +60,10 @@ impl<S: Read> Keyspace for LocalKeyspace<'_, S> {
 
     fn is_full(&self) -> bool {
         self.delta_bytes > MAX_DELTA_BYTES
+    }
+
+    fn refuses_conditional_writes(&self) -> bool {
+        self.refuses_conditional_writes
     }
 
     fn run_on_key(&mut self, run: KeyCommand, call: &mut Call<'_>) -> Result {

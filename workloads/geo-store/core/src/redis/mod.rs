@@ -7,6 +7,7 @@
 mod blocking;
 mod call;
 mod commands;
+mod conditional;
 mod cursors;
 mod executor;
 mod failure;

@@ -109,6 +109,11 @@ impl Pipeline {
         self.any(|args| Spec::of(args).is_ok_and(|it| it.needs_release_5()))
     }
 
+    pub(super) fn is_conditional(&self) -> bool {
+        !self.watches.is_empty()
+            || self.any(|args| Spec::of(args).is_ok_and(|it| it.is_conditional(args)))
+    }
+
     fn any(&self, holds: fn(Args<'_>) -> bool) -> bool {
         let mut reader = self.reader();
         while let Some(args) = reader.read() {

@@ -17,8 +17,8 @@ use crate::replica::{Collections, KeyAccess, ReplicaError};
 const READ_BATCH: usize = 32;
 const WRITE_BATCH: usize = 512;
 
-const CROSS_SLOT: &str =
-    "CROSSSLOT this request cannot run isolated on one member; give its keys the same hash tag";
+const CROSS_SLOT: &str = "CROSSSLOT this request cannot run isolated on one member; give its keys the same hash tag, \
+    or run it key by key with spec.strictIsolation: false";
 const NOT_YET: &str = "TRYAGAIN this request cannot run isolated until the members have caught up and moved the keys with hash tags";
 
 type Response<T> = std::result::Result<T, Error>;
@@ -31,6 +31,8 @@ pub struct RemoteKeyspace<'a> {
     pub submit: Submit<'a>,
     /// See [`Replies::has_old_members`].
     pub has_old_members: bool,
+    /// See [`Replies::requires_single_winner`].
+    pub requires_single_winner: bool,
 }
 
 impl Replies {
@@ -97,6 +99,10 @@ impl Keyspace for RemoteKeyspace<'_> {
         } else {
             Mode::Remote
         }
+    }
+
+    fn refuses_conditional_writes(&self) -> bool {
+        self.requires_single_winner
     }
 
     fn run_on_key(&mut self, run: KeyCommand, call: &mut Call<'_>) -> Result {

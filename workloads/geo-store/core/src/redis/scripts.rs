@@ -69,6 +69,7 @@ fn run(interpreter: &Interpreter, executor: &mut Executor<'_>, call: &mut Call<'
     let mut host = ScriptHost {
         executor,
         may_write: call.name == "eval" && !script.flags.no_writes,
+        has_read: false,
         failure: None,
     };
     let result = interpreter.run(
@@ -92,6 +93,8 @@ fn run(interpreter: &Interpreter, executor: &mut Executor<'_>, call: &mut Call<'
 struct ScriptHost<'a, 'e> {
     executor: &'a mut Executor<'e>,
     may_write: bool,
+    /// Whether it has read stored data, which makes its later writes conditional.
+    has_read: bool,
     /// What aborted the script, unless that was a limit.
     failure: Option<Failure>,
 }
@@ -115,7 +118,17 @@ impl Host for ScriptHost<'_, '_> {
             Some(Ok(spec)) if spec.writes && self.executor.keyspace.is_full() => {
                 return Err(Abort::Memory);
             }
-            Some(spec) => spec.and_then(|spec| self.executor.run(&spec, args, version, out)),
+            Some(Ok(spec))
+                if self.has_read
+                    && spec.writes_data()
+                    && self.executor.keyspace.refuses_conditional_writes() =>
+            {
+                Err(Failure::MultipleWinners)
+            }
+            Some(spec) => spec.and_then(|spec| {
+                self.has_read |= spec.reads_data();
+                self.executor.run(&spec, args, version, out)
+            }),
         };
         self.failure = reply_on_error(result, out, start).err();
         // Any abort ends the script in a way that `pcall` cannot catch.

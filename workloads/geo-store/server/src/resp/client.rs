@@ -122,8 +122,7 @@ impl Client {
                 {
                     Ok(refusal)
                 } else {
-                    self.run_remotely(pipeline.clone(), replies.has_old_members)
-                        .await
+                    self.run_remotely(pipeline.clone(), replies).await
                 };
             }
         }
@@ -168,7 +167,7 @@ impl Client {
             .collect()
     }
 
-    async fn run_remotely(&self, pipeline: Pipeline, has_old_members: bool) -> Result<Replies> {
+    async fn run_remotely(&self, pipeline: Pipeline, returned: Replies) -> Result<Replies> {
         let (handle, write, read) = (self.handle.clone(), self.write, self.read);
         let request = move |command: Command| {
             // A pipeline goes to the first replica at any level.
@@ -194,7 +193,8 @@ impl Client {
             };
             RemoteKeyspace {
                 submit,
-                has_old_members,
+                has_old_members: returned.has_old_members,
+                requires_single_winner: returned.requires_single_winner,
             }
             .execute(&pipeline, handle.redis(), unix_time().as_millis() as u64)
         })

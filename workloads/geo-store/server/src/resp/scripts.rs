@@ -51,7 +51,7 @@ pub async fn script(client: &Client, args: Args<'_>, output: &mut Vec<u8>) -> Re
                 .blocking(move || check_script(&source, handle.redis()))
                 .await?;
             client
-                .call(SCRIPTS, &[b"setnx", sha.as_bytes(), &args[2]])
+                .call(SCRIPTS, &[b"set", sha.as_bytes(), &args[2]])
                 .await?;
             reply.text(sha);
         }

@@ -94,8 +94,8 @@ impl Subscriber {
                 reply.push(3);
                 reply.bulk(b"message");
             }
-            reply.bulk(&message.channel);
-            reply.bulk(&message.payload);
+            reply.bulk(&message.publication.channel);
+            reply.bulk(&message.publication.payload);
             if reply.out.len() >= max_bytes {
                 self.mailbox.changed.notify_one();
                 break;

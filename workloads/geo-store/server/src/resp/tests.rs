@@ -317,3 +317,31 @@ async fn strict_isolation_refuses_a_transaction_that_would_run_key_by_key() {
         ])
         .await;
 }
+
+#[tokio::test]
+async fn two_regions_refuse_what_promises_one_winner() {
+    let flags = "--free-space-reserve-bytes=0 --single-winner=true";
+    let [member, _other] = TestMember::start_regions(["eu", "us"], flags).await;
+    let mut client = TestClient {
+        session: Server::new(member.handle.clone(), None).session(),
+        parser: Parser::new(Limits::UNAUTHENTICATED),
+        member,
+    };
+    const REFUSED: &str = "-ERR this request promises one winner";
+    client
+        .check(&[
+            ("SET k v NX", REFUSED),
+            ("BLPOP l 0", REFUSED),
+            ("WATCH k", REFUSED),
+            ("MULTI\r\nSET k v", "+OK +QUEUED"),
+            ("EXEC", REFUSED),
+            // `DBSIZE` makes it run key by key.
+            (
+                "EVAL \"redis.call('dbsize') redis.call('set', 'k', 'v')\" 0",
+                REFUSED,
+            ),
+            ("EXISTS k", ":0"),
+            ("SCRIPT LOAD \"return 1\"", "$40"),
+        ])
+        .await;
+}

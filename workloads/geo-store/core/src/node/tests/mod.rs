@@ -13,6 +13,7 @@ mod redis;
 mod regions;
 mod repair;
 mod replication;
+mod single_winner;
 mod status;
 
 use std::collections::VecDeque;
@@ -105,6 +106,7 @@ impl Cluster {
                 batch_bytes: 64 << 10,
                 maintenance_rows: 16 << 10,
                 verify_interval: Duration::from_secs(3600),
+                requires_single_winner: false,
             };
             let store = MapStore::default();
             (

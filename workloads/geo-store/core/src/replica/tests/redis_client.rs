@@ -28,6 +28,7 @@ impl Member {
             now_ms: self.now_ms,
             allowed: PartitionSet::ALL,
             awaited: Default::default(),
+            refuses_conditional_writes: false,
             must_wait: false,
             used: PartitionSet::default(),
             deltas: Vec::new(),
