@@ -120,7 +120,7 @@ impl Oracle {
         match (request, result) {
             (
                 Request::Get { key, .. } | Request::GetForUpdate { key, .. },
-                Ok(Response::Item { item, context }),
+                Ok(Response::Item { item, context, .. }),
             ) => {
                 self.check_read(key, item.as_ref(), Some(*context), floors[key], level);
                 self.contexts.insert(key.clone(), *context);

@@ -3,6 +3,7 @@
 //! Keys are complete keys from [`crate::keys`]. Times are milliseconds since the Unix epoch.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use bytes::Bytes;
 use quorate_replication::timestamp_at;
@@ -41,6 +42,8 @@ const MAX_CONTEXT_LEAD_MS: u64 = 100 * 365 * 24 * 3600 * 1000;
 pub type Version = u64;
 /// The version of a key that does not exist.
 pub const ABSENT: Version = 0;
+/// A range's count of [`Request::Fence`]s. It never falls for a key.
+pub type Fence = u64;
 /// The owner of advisory latches: a random number that the caller picks.
 pub type LatchId = u64;
 
@@ -82,6 +85,10 @@ pub enum Request {
     Scan(Scan, ReadLevel),
     /// An atomic, strong write. Returns [`Response::Committed`].
     Batch(Batch),
+    /// Raises the fence of each range that holds these keys, so that no DynamoDB item is written any
+    /// more on the basis of an earlier read, even of its absence. Returns [`Response::Done`]. It needs
+    /// [`crate::level::FENCES`].
+    Fence(Range<Bytes>),
     /// A write that needs no leader. Returns [`Response::Accepted`].
     EventualWrite(EventualWrite),
     /// A read whose caller has only this much memory for the result. Replicas keep a larger one
@@ -173,6 +180,9 @@ pub struct Operation {
     /// `None` only checks the condition.
     #[prost(message, optional, tag = "3")]
     pub mutation: Option<Mutation>,
+    /// The fence that the read of `if_version` returned. See [`Operation::is_behind`].
+    #[prost(uint64, tag = "4")]
+    pub fence: Fence,
 }
 
 /// A put or a delete.
@@ -206,6 +216,7 @@ impl Operation {
                 value,
                 expires_at_ms,
             }),
+            fence: 0,
         }
     }
 
@@ -215,6 +226,7 @@ impl Operation {
             key,
             if_version: Some(version),
             mutation: None,
+            fence: 0,
         }
     }
 
@@ -224,6 +236,17 @@ impl Operation {
             if_version: Some(version),
             ..self
         }
+    }
+
+    /// Adds the fence that was read with the version.
+    pub fn read_at(self, fence: Fence) -> Self {
+        Self { fence, ..self }
+    }
+
+    /// Whether it is a condition on a DynamoDB item that was read before a range had this fence. It
+    /// then fails.
+    pub fn is_behind(&self, fence: Fence) -> bool {
+        self.fence < fence && self.if_version.is_some() && keys::is_dynamodb_data(&self.key)
     }
 
     /// The value that a put writes.
@@ -266,6 +289,8 @@ pub enum Response {
         item: Option<Item>,
         /// The causal context. A deleted Mixed key has one too.
         context: Stamp,
+        /// The fence of the key's range; 0 after a read without a leader.
+        fence: Fence,
     },
     /// The items, in the order of the request's keys.
     Items(Vec<Option<Item>>),
@@ -423,6 +448,7 @@ impl Request {
                 at_most("bytes of keys in a batch", key_bytes, MAX_WRITE_KEY_BYTES)?;
                 validate_pairs(pairs, MAX_WRITE_KEYS, MAX_WRITE_BYTES)
             }
+            Self::Fence(keys) => validate_pair(&keys.start, None),
             Self::EventualWrite(write) if !keys::is_mixed(&write.key) => Err(Error::Invalid(
                 "this table accepts only strong writes".into(),
             )),

@@ -64,6 +64,11 @@ pub fn is_in_changelog(key: &[u8]) -> bool {
     key.starts_with(&[Class::DynamoDb as u8, dynamodb::CHANGELOGS])
 }
 
+/// Whether the key is a DynamoDB item or index entry.
+pub fn is_dynamodb_data(key: &[u8]) -> bool {
+    key.starts_with(&[Class::DynamoDb as u8, dynamodb::DATA])
+}
+
 /// A key of an HTTP table. An empty `key` gives the table's prefix.
 pub fn table_key(class: Class, table: &str, key: &[u8]) -> Bytes {
     assert!(!table.contains('\0'), "a table name contains no NUL");

@@ -9,5 +9,8 @@ pub const STREAMS: u32 = 3;
 /// A restore loads its backup through the ranges' logs, and a range reports the size of a span.
 pub const REPLICATED_RESTORE: u32 = 4;
 
+/// A range has a [fence](crate::api::Request::Fence), which a DynamoDB backfill raises.
+pub const FENCES: u32 = 5;
+
 /// The highest level that this build supports.
-pub const LATEST: u32 = REPLICATED_RESTORE;
+pub const LATEST: u32 = FENCES;

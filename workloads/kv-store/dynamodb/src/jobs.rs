@@ -2,7 +2,7 @@
 //!
 //! A job is a record in the store, with a cursor. A member takes a job whose version has not changed
 //! for the job delay, and saves each step on the condition of that version. So a new job waits for
-//! writes under the old definition, and the job of a dead member is resumed. Steps are idempotent.
+//! the leases of the old definition, and the job of a dead member is resumed. Steps are idempotent.
 //! During a slow step the member saves the job again, so that no other member repeats that step.
 
 use std::collections::BTreeMap;
@@ -14,7 +14,8 @@ use futures::channel::oneshot;
 use futures::future::{Either, RemoteHandle, join, join_all, join3, select};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
-use quorate_kv_store_core::api::{self, Operation, ReadLevel, Version};
+use quorate_kv_store_core::api::{self, Operation, ReadLevel, Request, Version};
+use quorate_kv_store_core::level;
 use serde::{Deserialize, Serialize};
 
 use crate::catalog::{self, Catalog};
@@ -256,6 +257,11 @@ async fn delete_all(catalog: &Catalog, items: Vec<api::Item>) -> Result<()> {
     catalog.store.commit(deletes, None).await.map(drop)
 }
 
+/// Whether a backfill must visit the items. For a new stream alone it only waits for earlier writes.
+fn needs_backfill(table: &Table) -> bool {
+    table.ttl != Ttl::Disabled || table.indexes.iter().any(|it| it.is_backfilling)
+}
+
 impl Job {
     fn key(&self) -> Bytes {
         layout::job(self.space, self.task as u8)
@@ -276,6 +282,9 @@ impl Job {
     /// Processes one page, and returns the next cursor.
     async fn step(&mut self, catalog: &Catalog) -> Result<Option<Bytes>> {
         if let Some(start) = self.entry_cursor.take() {
+            if start.is_empty() {
+                self.fence_old_writes(catalog).await?;
+            }
             self.entry_cursor = self.delete_orphans(catalog, start.into()).await?;
             return Ok(Some(self.cursor.clone().into()));
         }
@@ -310,8 +319,7 @@ impl Job {
                 let Some((table, _)) = self.table(catalog).await? else {
                     return Ok(None);
                 };
-                // A new stream alone only had to wait for earlier writes.
-                if table.ttl == Ttl::Disabled && !table.indexes.iter().any(|it| it.is_backfilling) {
+                if !needs_backfill(&table) {
                     return Ok(None);
                 }
                 let table = Arc::new(table);
@@ -327,6 +335,22 @@ impl Job {
         Ok(page
             .resume
             .or((self.task == Task::Purge && !is_at_timers).then_some(timers.start)))
+    }
+
+    /// Fails the writes that still have the old definition. One that creates its item would
+    /// otherwise commit behind the backfill.
+    async fn fence_old_writes(&self, catalog: &Catalog) -> Result<()> {
+        if planted!(BackfillSkipsFence) {
+            return Ok(());
+        }
+        let table = self.table(catalog).await?;
+        if table.is_some_and(|(table, _)| needs_backfill(&table)) {
+            let store = &catalog.store;
+            store.require_level(level::FENCES, "A backfill").await?;
+            let items = layout::with_prefix(&layout::space(self.space));
+            store.request(Request::Fence(items)).await?;
+        }
+        Ok(())
     }
 
     /// Checks one page of the entries that new indexes already have, and returns the next cursor.

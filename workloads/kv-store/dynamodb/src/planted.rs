@@ -11,8 +11,8 @@ quorate_planted::bugs! {
     OldIndexEntryKept,
     /// A backfill keeps the entries whose items a member changed before it knew of the index.
     OrphanedEntriesKept,
-    /// A write that a backfill has overtaken is not indexed afterwards.
-    SlowWriteNotRepaired,
+    /// A write that a backfill has overtaken still commits.
+    BackfillSkipsFence,
     /// A write that changes an item's index key has no stream record.
     RecordOmitted,
     /// A closed shard's last page does not wait for the appends that have prepared.

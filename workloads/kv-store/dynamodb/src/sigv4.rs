@@ -37,7 +37,8 @@ impl Signature {
         let Some(authorization) = header(request, "authorization") else {
             return Err(Error::new(
                 "MissingAuthenticationTokenException",
-                "The request has no Authorization header",
+                "The request has no Authorization header. Sign it with the keys of the resource's \
+                 binding, or use `quorate connect`",
             ));
         };
         let fields = authorization

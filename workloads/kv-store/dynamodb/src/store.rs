@@ -5,7 +5,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use futures::future::try_join_all;
 use quorate_kv_store_core::api::{
-    self, Batch, LatchId, Operation, Page, ReadLevel, Request, Response, Scan,
+    self, Batch, Fence, LatchId, Operation, Page, ReadLevel, Request, Response, Scan,
 };
 
 use crate::error::{Result, require};
@@ -24,6 +24,12 @@ pub trait Store: Send + Sync + 'static {
 
     /// The stored size of these keys with their values, without reading the ranges that lie within.
     fn measure(&self, keys: Range<Bytes>) -> BoxFuture<'_, Result<u64, api::Error>>;
+}
+
+/// What a read has found under a key.
+pub(crate) struct Stored {
+    pub item: Option<api::Item>,
+    pub fence: Fence,
 }
 
 impl dyn Store {
@@ -46,7 +52,8 @@ impl dyn Store {
         level: ReadLevel,
         bound: Option<usize>,
     ) -> Result<Option<api::Item>, api::Error> {
-        self.item(Request::Get { key, level }.within(bound)).await
+        let read = Request::Get { key, level }.within(bound);
+        Ok(self.item(read).await?.item)
     }
 
     /// Latches distinct keys, and reads them all at once. The caller releases the latches, also
@@ -55,7 +62,7 @@ impl dyn Store {
         &self,
         keys: &[Bytes],
         latch: LatchId,
-    ) -> Result<Vec<Option<api::Item>>> {
+    ) -> Result<Vec<Stored>> {
         if let [key] = keys {
             let key = key.clone();
             return Ok(vec![self.item(Request::GetForUpdate { key, latch }).await?]);
@@ -65,16 +72,17 @@ impl dyn Store {
             latch,
         })
         .await?;
-        try_join_all(
-            keys.iter()
-                .map(|key| self.get(key.clone(), ReadLevel::Strong)),
-        )
-        .await
+        let level = ReadLevel::Strong;
+        let reads = keys
+            .iter()
+            .cloned()
+            .map(|key| self.item(Request::Get { key, level }));
+        Ok(try_join_all(reads).await?)
     }
 
-    async fn item(&self, request: Request) -> Result<Option<api::Item>, api::Error> {
+    async fn item(&self, request: Request) -> Result<Stored, api::Error> {
         match self.request(request).await? {
-            Response::Item { item, .. } => Ok(item),
+            Response::Item { item, fence, .. } => Ok(Stored { item, fence }),
             _ => unreachable!("a read of one key returns an item"),
         }
     }

@@ -2,13 +2,17 @@
 //! records in one batch that is conditional on the versions read.
 //!
 //! The versions make a write correct. The latches only make contending writers queue.
+//!
+//! The batch is also conditional on the fences of its items' ranges, which a backfill raises once no
+//! member's lease covers the old definition. A write that read its items before the fence fails and
+//! starts again. One that read them afterwards has the new definition, because it checks its lease
+//! after the read.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::future::join_all;
-use quorate_kv_store_core::api::{self, ABSENT, LatchId, Operation, ReadLevel};
+use quorate_kv_store_core::api::{ABSENT, LatchId, Operation, ReadLevel};
 
 use crate::capacity::Capacity;
 use crate::catalog::{Catalog, MAX_ATTEMPTS, table_not_found, too_many_conflicts};
@@ -16,6 +20,7 @@ use crate::error::{CONDITION_FAILED, Error, Result, require};
 use crate::expression::{Condition, Update};
 use crate::layout::SpaceId;
 use crate::planted::planted;
+use crate::store::Stored;
 use crate::stream::record;
 use crate::table::{Index, Table};
 use crate::timers;
@@ -97,7 +102,7 @@ impl Write {
     pub fn charge(&self, images: &Images, capacity: &mut Capacity) {
         if capacity.is_requested() {
             capacity.write(&self.table, None, images.size());
-            for change in self.entry_changes(images, false) {
+            for change in self.entry_changes(&self.table, images, false) {
                 capacity.write(&self.table, Some(change.index), item_size(&change.entry));
             }
         }
@@ -141,11 +146,16 @@ impl Write {
         Ok(Images { old, new })
     }
 
-    fn entry_changes(&self, images: &Images, has_new_expiry: bool) -> Vec<EntryChange<'_>> {
+    fn entry_changes<'a>(
+        &self,
+        table: &'a Table,
+        images: &Images,
+        has_new_expiry: bool,
+    ) -> Vec<EntryChange<'a>> {
         let mut changes = Vec::new();
-        for index in &self.table.indexes {
+        for index in &table.indexes {
             let [old, new] =
-                [&images.old, &images.new].map(|item| self.table.entry(index, item.as_ref()?));
+                [&images.old, &images.new].map(|item| table.entry(index, item.as_ref()?));
             let is_reindex = matches!(self.change, Change::Reindex(_));
             if old == new && !has_new_expiry && !is_reindex {
                 continue;
@@ -172,24 +182,28 @@ impl Write {
         changes
     }
 
-    /// `current` is the definition that names the stream.
+    /// `current` is the definition that names the indexes, the TTL and the stream.
     fn push_operations(
         &self,
         current: &Table,
-        stored: Option<&api::Item>,
+        Stored {
+            item: stored,
+            fence,
+        }: &Stored,
         images: &Images,
         now_ms: u64,
         operations: &mut Vec<Operation>,
     ) {
+        let stored = stored.as_ref();
         let version = stored.map_or(ABSENT, |stored| stored.version);
         if matches!(self.change, Change::Check) {
             if planted!(CheckNotInBatch) {
                 return;
             }
-            operations.push(Operation::check(self.key.clone(), version));
+            operations.push(Operation::check(self.key.clone(), version).read_at(*fence));
             return;
         }
-        let expiry_of = |item: &Option<Item>| self.table.expires_at_ms(item.as_ref()?, now_ms);
+        let expiry_of = |item: &Option<Item>| current.expires_at_ms(item.as_ref()?, now_ms);
         let has_stream = current.open_stream().is_some();
         let mut expiry = expiry_of(&images.new);
         let new_timer = expiry.take_if(|_| has_stream);
@@ -199,7 +213,7 @@ impl Write {
             _ => None,
         };
         operations.extend(timers::replace(current, &self.key, old_timer, new_timer));
-        if planted!(RecordOmitted) && self.entry_changes(images, false).len() > 1 {
+        if planted!(RecordOmitted) && self.entry_changes(current, images, false).len() > 1 {
             // The batch has no append.
         } else if !matches!(self.change, Change::Reindex(_)) {
             let is_expiry = matches!(self.change, Change::Expire(_));
@@ -213,11 +227,13 @@ impl Write {
             ));
         }
         let value = images.new.as_ref().map(codec::encode);
-        operations.push(Operation::write(self.key.clone(), value.clone(), expiry).when(version));
+        let write = Operation::write(self.key.clone(), value.clone(), expiry);
+        operations.push(write.when(version).read_at(*fence));
         if planted!(WriteIgnoresVersion) {
             operations.iter_mut().for_each(|it| it.if_version = None);
         }
         for change in self.entry_changes(
+            current,
             images,
             expiry != stored.and_then(|stored| stored.expires_at_ms),
         ) {
@@ -233,29 +249,6 @@ impl Write {
                 Operation::write(change.key, Some(codec::encode(&change.entry)), expiry)
             });
         }
-    }
-
-    /// Reindexes the item if the table's definition has changed since this write read it.
-    async fn repair(&self, catalog: &Catalog, images: &Images) -> Result<()> {
-        if planted!(SlowWriteNotRepaired) {
-            return Ok(());
-        }
-        let (table, _) = catalog.read(&self.table.name, ReadLevel::Strong).await?;
-        let Some(table) = table.filter(|table| table.key == self.table.key) else {
-            return Ok(());
-        };
-        if !table.schemas().eq(self.table.schemas())
-            || table.ttl != self.table.ttl
-            || table.open_stream().is_some() != self.table.open_stream().is_some()
-        {
-            let reindex = Self::new(
-                Arc::new(table),
-                self.key.clone(),
-                Change::Reindex(images.old.clone()),
-            );
-            commit(catalog, &[reindex], None).await?;
-        }
-        Ok(())
     }
 }
 
@@ -276,23 +269,6 @@ pub async fn execute(
     writes: &[Write],
     token: Option<&Token>,
 ) -> Result<Outcome> {
-    let outcome = commit(catalog, writes, token).await?;
-    if let Outcome::Committed(images) = &outcome {
-        // A backfill may have passed the item before so slow a write took effect.
-        let repairs: Vec<_> = writes
-            .iter()
-            .zip(images)
-            .filter(|(write, _)| catalog.age(&write.table) >= catalog.timing.job_delay)
-            .map(|(write, images)| write.repair(catalog, images))
-            .collect();
-        for result in join_all(repairs).await {
-            result.map_err(Error::internal)?;
-        }
-    }
-    Ok(outcome)
-}
-
-async fn commit(catalog: &Catalog, writes: &[Write], token: Option<&Token>) -> Result<Outcome> {
     for number in 0..MAX_ATTEMPTS {
         let mut attempt = Attempt {
             catalog,
@@ -323,8 +299,8 @@ struct Attempt<'a> {
 }
 
 impl Attempt<'_> {
-    /// The definitions that must replace those of the writes, by table ID. A stream may have been
-    /// enabled while a write waited for its item, and a sealed shard may have failed the last try.
+    /// The definitions that must replace those of the writes, by table ID. The table may have changed
+    /// while a write waited for its item, and a sealed shard may have failed the last try.
     async fn newer_tables(&self, writes: &[Write]) -> Result<BTreeMap<SpaceId, Arc<Table>>> {
         let mut tables = BTreeMap::new();
         for Write { table, .. } in writes {
@@ -344,7 +320,7 @@ impl Attempt<'_> {
         Ok(tables)
     }
 
-    /// Returns `None` if an item changed between its read and the commit, or a shard was sealed.
+    /// Returns `None` if an item or its fence changed since the read, or a shard was sealed.
     async fn run(&mut self, writes: &[Write], token: Option<&Token>) -> Result<Option<Outcome>> {
         let store = &self.catalog.store;
         self.latched = writes.iter().map(|write| write.key.clone()).collect();
@@ -368,6 +344,7 @@ impl Attempt<'_> {
         for (write, stored) in writes.iter().zip(&stored) {
             let result = write.evaluate(
                 stored
+                    .item
                     .as_ref()
                     .map(|stored| codec::decode(&stored.value))
                     .transpose()?,
@@ -378,8 +355,11 @@ impl Attempt<'_> {
                     bytes <= MAX_TRANSACTION_BYTES,
                     "Transaction request cannot be larger than 4 MB"
                 );
-                let current = newer.get(&write.table.key.id).unwrap_or(&write.table);
-                write.push_operations(current, stored.as_ref(), images, now_ms, &mut operations);
+                // A job's own definition may be newer than the cached one.
+                let current = newer.get(&write.table.key.id);
+                let current = current.filter(|it| it.read_at >= write.table.read_at);
+                let current = current.unwrap_or(&write.table);
+                write.push_operations(current, stored, images, now_ms, &mut operations);
             }
             results.push(result);
         }

@@ -35,6 +35,8 @@ pub struct Write {
     refusals: usize,
     /// The position of the state that it made.
     committed_at: Option<Position>,
+    /// Whether it began with the old definition, and committed after the backfill's delay.
+    was_slow: bool,
 }
 
 pub struct Table {
@@ -50,9 +52,6 @@ pub struct Table {
     pub writes: BTreeMap<WriteId, Write>,
     /// The only write that may delete each version of an item. A delete stores no ID.
     pub deleters: BTreeMap<(usize, WriteId), WriteId>,
-    /// The writes that a backfill may have overtaken, until their calls succeed. Their members
-    /// index them after the commit, and cannot if they die or do not learn its outcome.
-    unrepaired: BTreeSet<WriteId>,
 }
 
 /// A commit that has changed items.
@@ -90,7 +89,6 @@ impl Table {
             jobs: BTreeSet::new(),
             writes: BTreeMap::new(),
             deleters: BTreeMap::new(),
-            unrepaired: BTreeSet::new(),
         }
     }
 
@@ -117,6 +115,7 @@ impl Table {
             calls: 0,
             refusals: 0,
             committed_at: None,
+            was_slow: false,
         };
         self.writes.insert(id, write);
         id
@@ -152,11 +151,9 @@ impl Table {
         };
         self.check_write(id, &old, &new);
         let began_at = self.writes[&id].began_at;
-        if self.backfill_started_at.is_some_and(|at| {
+        self.write(id).was_slow = self.backfill_started_at.is_some_and(|at| {
             began_at < at + micros(self.timing.lease) && now >= at + micros(self.timing.job_delay)
-        }) {
-            self.unrepaired.insert(id);
-        }
+        });
         let began_at = Some(began_at);
         Some(Commit { old, new, began_at })
     }
@@ -228,9 +225,7 @@ impl Table {
         let Some(position) = write.committed_at else {
             panic!("DynamoDB lost write: {id} succeeds without a commit: {write:?}");
         };
-        // A retry that finds its token does not repair the write.
-        let was_slow = write.calls == 1 && self.unrepaired.remove(&id);
-        (self.states[position - 1], was_slow)
+        (self.states[position - 1], write.was_slow)
     }
 
     /// The call has promised that it has no effect.
@@ -265,14 +260,6 @@ impl Table {
         );
     }
 
-    fn is_repaired(&self, item: usize) -> bool {
-        let mut changes = self
-            .unrepaired
-            .iter()
-            .flat_map(|id| &self.writes[id].changes);
-        changes.all(|it| it.item != item)
-    }
-
     /// A complete index has exactly the entries of the current items. Returns whether it is complete.
     pub fn check_index(&self) -> bool {
         let is_complete = |it: &Definition| it.has_index && !it.is_backfilling;
@@ -289,7 +276,7 @@ impl Table {
             }
             let entries = self.entries.values().filter(|it| it.0 == item);
             assert!(
-                entries.map(|it| it.1).eq(expected) || !self.is_repaired(item),
+                entries.map(|it| it.1).eq(expected),
                 "DynamoDB index: item {item} is {row:?}, and the entries are {:?}",
                 self.entries.values()
             );
@@ -306,7 +293,7 @@ impl Table {
         let rows = self.rows(self.position());
         let has_expired = |item: &usize| {
             let deadline = rows[*item].and_then(|it| it.expires_at_ms);
-            deadline.is_some_and(|at_ms| at_ms < wall_ms) && self.is_repaired(*item)
+            deadline.is_some_and(|at_ms| at_ms < wall_ms)
         };
         let item = (0..ITEMS)
             .find(has_expired)

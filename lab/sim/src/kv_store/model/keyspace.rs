@@ -85,6 +85,7 @@ impl Model {
             key,
             if_version,
             mutation,
+            ..
         } in operations
         {
             assert!(
@@ -134,12 +135,15 @@ impl Model {
         }
     }
 
-    pub(super) fn check_failure(&self, batch: &Batch, failed: &ConditionFailed) {
+    pub(super) fn check_failure(&self, group: GroupId, batch: &Batch, failed: &ConditionFailed) {
+        let operation = &batch.operations[failed.index as usize];
         let Operation {
             key, if_version, ..
-        } = &batch.operations[failed.index as usize];
+        } = operation;
+        let is_fenced = operation.is_behind(self.ranges[&group].fence);
         let current = self.version(key);
-        let is_false = failed.version == current && if_version.is_some_and(|it| it != current);
+        let is_false =
+            failed.version == current && (is_fenced || if_version.is_some_and(|it| it != current));
         assert!(
             is_in_changelog(key) || is_false && !self.locks.contains_key(key),
             "condition: {key:?} gets {failed:?} for {if_version:?} at version {current}"

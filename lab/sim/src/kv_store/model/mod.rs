@@ -37,9 +37,11 @@ impl Model {
             (Op::Write(batch), Outcome::Committed(version)) => {
                 return self.write(group, batch, *version);
             }
-            (Op::Write(batch), Outcome::ConditionFailed(it)) => self.check_failure(batch, it),
+            (Op::Write(batch), Outcome::ConditionFailed(it)) => {
+                self.check_failure(group, batch, it)
+            }
             (Op::Prepare(prepare), Outcome::ConditionFailed(it)) => {
-                self.check_failure(&prepare.batch, it)
+                self.check_failure(group, &prepare.batch, it)
             }
             (Op::Prepare(prepare), Outcome::Prepared(vote)) => self.prepare(group, prepare, vote),
             (Op::Decide(decide), Outcome::Decided(it)) => {
@@ -49,6 +51,7 @@ impl Model {
             (Op::Forget(transaction), _) => self.check_is_resolved(transaction.nonce),
             (Op::Fold(fold), _) => return self.fold(group, &fold.entries),
             (Op::Expire(_), _) => return self.expire(group),
+            (Op::Fence(_), _) => self.range(group).fence += 1,
             (Op::Purge(purge), _) => self.purge(group, purge),
             (Op::Restore(batch), _) => return self.restore(group, batch),
             (Op::Split(split), _) => self.split(group, split),

@@ -125,6 +125,7 @@ impl Model {
         left.descriptor.generation =
             left.descriptor.generation.max(right.descriptor.generation) + 1;
         left.version = left.version.max(right.version);
+        left.fence = left.fence.max(right.fence);
         left.stamp_floor = left.stamp_floor.max(right.stamp_floor);
     }
 
@@ -135,7 +136,15 @@ impl Model {
         };
         let span = &range.descriptor.start..&range.descriptor.end;
         let locks = self.locks.range::<Bytes, _>(span.clone()).count() as u64;
-        let marks = |it: &RangeState| (it.version, it.stamp_floor, it.is_frozen, it.is_sealed);
+        let marks = |it: &RangeState| {
+            (
+                it.version,
+                it.fence,
+                it.stamp_floor,
+                it.is_frozen,
+                it.is_sealed,
+            )
+        };
         assert!(
             state.descriptor == range.descriptor
                 && marks(state) == marks(range)

@@ -203,6 +203,7 @@ impl Eventual {
                 Response::Item {
                     context: entry.record.stamp,
                     item: into_item(entry),
+                    fence: 0,
                 }
             }
             Query::Scan(_) => Response::Page(Page {

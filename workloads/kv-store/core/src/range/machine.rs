@@ -50,7 +50,9 @@ impl StateMachine for RangeMachine {
     fn required_level(&self, command: &Bytes) -> Result<u32> {
         let requests = decode_command(command.clone())?.requests;
         let restores = |request: &Request| matches!(request.op, Some(Op::Restore(_)));
-        Ok(if requests.iter().any(restores) {
+        Ok(if requests.iter().any(has_fence) {
+            level::FENCES
+        } else if requests.iter().any(restores) {
             level::REPLICATED_RESTORE
         } else if requests.iter().any(writes_changelog) {
             level::STREAMS
@@ -80,6 +82,16 @@ impl StateMachine for RangeMachine {
 
     fn finish_restore(&self, _: &mut Txn<'_, '_>, _: u64) -> Result<()> {
         Ok(())
+    }
+}
+
+fn has_fence(request: &Request) -> bool {
+    match &request.op {
+        Some(Op::Write(batch) | Op::Prepare(Prepare { batch, .. })) => {
+            batch.operations.iter().any(|op| op.fence > 0)
+        }
+        Some(Op::Merge(merge)) => merge.state.fence > 0,
+        op => matches!(op, Some(Op::Fence(_))),
     }
 }
 
@@ -146,6 +158,10 @@ impl RangeWriter<'_, '_, '_> {
             }
             Op::EndBackup(at) => self.end_backup(at.epoch).map(|()| self.backup_position()),
             Op::Restore(batch) => self.restore(batch),
+            Op::Fence(_) => {
+                self.state.fence += 1;
+                Ok(Outcome::Fenced(self.state.descriptor.end.clone()))
+            }
             Op::Get(_)
             | Op::Scan(_)
             | Op::Latch(_)

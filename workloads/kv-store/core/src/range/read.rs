@@ -100,6 +100,7 @@ impl RangeView<'_> {
         Ok(Outcome::Entries(Entries {
             entries,
             resume: None,
+            fence: self.state.fence,
         }))
     }
 
@@ -128,7 +129,11 @@ impl RangeView<'_> {
         } else {
             (span.end < scan.end).then_some(span.end)
         };
-        Ok(Outcome::Entries(Entries { entries, resume }))
+        Ok(Outcome::Entries(Entries {
+            entries,
+            resume,
+            fence: self.state.fence,
+        }))
     }
 
     /// Reads rows only if the span covers a part of the range.
@@ -183,6 +188,7 @@ impl RangeView<'_> {
         Ok(Outcome::Entries(Entries {
             entries,
             resume: (span.end < keys::MAX).then_some(span.end),
+            fence: self.state.fence,
         }))
     }
 

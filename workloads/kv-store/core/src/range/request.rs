@@ -32,7 +32,7 @@ pub struct Request {
     /// What to do.
     #[prost(
         oneof = "Op",
-        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23"
+        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24"
     )]
     pub op: Option<Op>,
 }
@@ -110,6 +110,9 @@ pub enum Op {
     /// Measures the span's records up to the range's bound. Returns `Size` (feature level 4).
     #[prost(message, tag = "23")]
     Measure(Span),
+    /// Raises the fence of this key's range. Returns `Fenced` (feature level 5).
+    #[prost(bytes = "bytes", tag = "24")]
+    Fence(Bytes),
 }
 
 /// The keys from `start` up to, but without, `end`.
@@ -324,7 +327,7 @@ impl Request {
             | Op::Forget(transaction)
             | Op::Status(transaction) => Some(&transaction.primary),
             Op::Fold(Fold { entries }) => entries.first().map(|entry| &entry.key),
-            Op::Unlatch(Unlatch { key, .. }) | Op::Expire(key) => Some(key),
+            Op::Unlatch(Unlatch { key, .. }) | Op::Expire(key) | Op::Fence(key) => Some(key),
             Op::Purge(Purge { descriptor, .. })
             | Op::Split(Split { descriptor, .. })
             | Op::Freeze(descriptor)

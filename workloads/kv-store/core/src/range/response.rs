@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::state::{BackupPosition, Commit, Descriptor, Entry, RestoreState};
-use crate::api::{Error, MAX_BATCH_BYTES, Version};
+use crate::api::{Error, Fence, MAX_BATCH_BYTES, Version};
 
 /// The result of a [`super::Command`].
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -19,7 +19,7 @@ pub struct Response {
     /// `None` if a newer version sent an outcome that this one does not know.
     #[prost(
         oneof = "Outcome",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19"
     )]
     pub outcome: Option<Outcome>,
 }
@@ -82,6 +82,9 @@ pub enum Outcome {
     /// The result of a measurement.
     #[prost(message, tag = "18")]
     Size(SpanSize),
+    /// The range has raised its fence, and ends at this key.
+    #[prost(bytes = "bytes", tag = "19")]
+    Fenced(Bytes),
 }
 
 /// The size of a span's records in one range.
@@ -104,6 +107,9 @@ pub struct Entries {
     /// The bound at which a scan continues.
     #[prost(bytes = "bytes", optional, tag = "2")]
     pub resume: Option<Bytes>,
+    /// The range's fence.
+    #[prost(uint64, tag = "3")]
+    pub fence: Fence,
 }
 
 /// The first condition that is false.

@@ -25,6 +25,7 @@ impl Request {
             | Op::Purge(_)
             | Op::BeginBackup(_)
             | Op::EndBackup(_)
+            | Op::Fence(_)
             | Op::Get(_)
             | Op::Scan(_)
             | Op::Latch(_)

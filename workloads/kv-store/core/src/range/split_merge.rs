@@ -161,6 +161,7 @@ impl RangeWriter<'_, '_, '_> {
             left.version = left.version.max(right.version);
         }
         left.stamp_floor = left.stamp_floor.max(right.stamp_floor);
+        left.fence = left.fence.max(right.fence);
         left.bytes += right.bytes;
         left.intents += right.intents;
         left.transactions += right.transactions;

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use quorate_multi_raft_core::GroupId;
 
-use crate::api::{Item, Stamp, Version};
+use crate::api::{Fence, Item, Stamp, Version};
 
 /// The number of a backup. It increases with each one.
 pub type Epoch = u64;
@@ -78,6 +78,9 @@ pub struct RangeState {
     /// Set while the range still lacks keys of the backup that the store is restored from.
     #[prost(message, optional, tag = "14")]
     pub restore: Option<RestoreState>,
+    /// At least every fence that a key of this range has ever had (feature level 5).
+    #[prost(uint64, tag = "15")]
+    pub fence: Fence,
 }
 
 /// The state of a [restore](crate::restore), which the last range holds.

@@ -386,3 +386,45 @@ proptest! {
         ranges.assert_counters();
     }
 }
+
+#[test]
+fn an_item_that_was_read_before_a_fence_is_not_written_after_a_split_or_a_merge() {
+    let item = |name| Class::DynamoDb.key(&[crate::keys::dynamodb::DATA, name]);
+    let create = |ranges: &TestRanges, fence| {
+        let put = Operation::put(item(7), Bytes::new()).when(ABSENT);
+        let outcome = ranges.call(Op::Write(batch([put.read_at(fence)])));
+        matches!(outcome, Outcome::Committed(_))
+    };
+    let mut ranges = TestRanges::split_at(&[]);
+    ranges.split_key(item(1));
+    let fenced = ranges.call(Op::Fence(item(7)));
+    assert_eq!(fenced, Outcome::Fenced(crate::keys::MAX));
+    assert!(!create(&ranges, 0));
+    ranges.merge_key(&item(7));
+    assert!(!create(&ranges, 0));
+    ranges.split_key(item(5));
+    assert!(!create(&ranges, 0));
+
+    let Outcome::Entries(read) = ranges.call(Op::Get(Get {
+        keys: vec![item(7)],
+        ..Get::default()
+    })) else {
+        panic!("the read fails");
+    };
+    assert!(create(&ranges, read.fence));
+    ranges.write(put("other table", 1).when(ABSENT));
+}
+
+#[test]
+fn fences_wait_for_their_feature_level() {
+    use quorate_multi_raft_core::StateMachine as _;
+    let write = |fence| Op::Write(batch([put("k", 1).read_at(fence)]));
+    for (op, is_new) in [
+        (write(0), false),
+        (write(1), true),
+        (Op::Fence(key("k")), true),
+    ] {
+        let level = RangeMachine.required_level(&Command::single(op, 0));
+        assert_eq!(level.unwrap() == crate::level::FENCES, is_new);
+    }
+}

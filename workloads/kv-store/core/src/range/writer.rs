@@ -117,6 +117,7 @@ impl RangeWriter<'_, '_, '_> {
             if operation
                 .if_version
                 .is_some_and(|expected| expected != version)
+                || operation.is_behind(self.state.fence)
             {
                 return Ok(Checked::Refused(Outcome::ConditionFailed(
                     ConditionFailed { index, version },

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use quorate_multi_raft_core::GroupId;
 use quorate_raft::Now;
 use quorate_store::StateError;
@@ -37,11 +38,13 @@ pub struct Coordinator {
     maintenance: Maintenance,
 }
 
-/// What waits for a range's response. The first two have the client's token.
+/// What waits for a range's response. The first three have the client's token.
 #[derive(Debug)]
 enum Caller {
     Get(Token, Option<LatchId>),
     Scan(Token, PagedScan),
+    /// With the end of the keys to fence.
+    Fence(Token, Bytes),
     Transaction(Token, Span),
     Resolution(Token, Op),
     Maintenance(GroupId),
@@ -135,6 +138,9 @@ impl Coordinator {
                     ctx,
                 )
             }
+            Request::Fence(keys) => {
+                self.call(Op::Fence(keys.start), Caller::Fence(client, keys.end), ctx)
+            }
             Request::Bounded { .. } => unreachable!("a valid request has at most one bound"),
             Request::EventualWrite(_) => {
                 unreachable!("the node coordinates eventual writes elsewhere")
@@ -162,6 +168,7 @@ impl Coordinator {
                     Ok(Response::Item {
                         context: entry.record.stamp,
                         item: entry.into_item(),
+                        fence: found.fence,
                     }),
                 );
             }
@@ -172,11 +179,21 @@ impl Coordinator {
                     self.call(scan.request(), Caller::Scan(client, scan), ctx);
                 }
             }
+            (Caller::Fence(client, end), Ok(Outcome::Fenced(reached))) => {
+                if reached < end {
+                    self.call(Op::Fence(reached), Caller::Fence(client, end), ctx);
+                } else {
+                    ctx.reply(client, Ok(Response::Done));
+                }
+            }
             (Caller::Get(client, Some(latch)), Err(error)) => {
                 self.leases.remove(&latch);
                 ctx.reply(client, Err(error));
             }
-            (Caller::Get(client, _) | Caller::Scan(client, _), result) => {
+            (
+                Caller::Get(client, _) | Caller::Scan(client, _) | Caller::Fence(client, _),
+                result,
+            ) => {
                 ctx.reply(client, result.and_then(|outcome| Err(outcome.into_error())));
             }
             (Caller::Transaction(id, span), result) => self.on_step(id, span, result, ctx),

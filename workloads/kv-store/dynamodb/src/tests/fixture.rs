@@ -41,6 +41,7 @@ pub struct MemoryStore {
     pub max_in_flight: usize,
     in_flight: usize,
     version: u64,
+    fence: api::Fence,
 }
 
 impl MemoryStore {
@@ -76,7 +77,9 @@ impl MemoryStore {
                 .items
                 .get(&operation.key)
                 .map_or(ABSENT, |item| item.version);
-            if operation.if_version.is_some_and(|wanted| wanted != version) {
+            if operation.if_version.is_some_and(|wanted| wanted != version)
+                || operation.is_behind(self.fence)
+            {
                 return Err(api::Error::ConditionFailed { index, version });
             }
         }
@@ -152,7 +155,12 @@ impl Store for Mutex<MemoryStore> {
                         .items
                         .pop(),
                     context: Stamp::default(),
+                    fence: store.fence,
                 },
+                Request::Fence(_) => {
+                    store.fence += 1;
+                    Response::Done
+                }
                 Request::GetMany(keys) => Response::Items(
                     keys.iter()
                         .map(|key| store.items.get(key).cloned())

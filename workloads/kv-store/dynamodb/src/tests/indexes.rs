@@ -1,5 +1,10 @@
 //! Index maintenance, TTL and the background jobs.
 
+use std::future::poll_fn;
+use std::pin::pin;
+use std::task::Poll;
+
+use quorate_kv_store_core::keys::is_dynamodb_data;
 use serde_json::{Value as Json, json};
 
 use super::fixture::{Fixture, definition, item, key, number};
@@ -101,6 +106,44 @@ async fn a_write_that_outlasts_the_backfill_is_indexed() {
         Ok(())
     };
     db.interleave(db.put(1, number(1)), backfill).await;
+    assert_eq!(entries(&db).await, [item(1, number(1))]);
+}
+
+#[tokio::test]
+async fn a_slow_write_whose_member_dies_at_the_commit_leaves_no_wrong_entry() {
+    let db = Fixture::new("N").await;
+    let backfill = async {
+        db.ok("UpdateTable", new_index()).await;
+        db.finish_jobs().await;
+        Ok(())
+    };
+    let stored_keys = || db.store.lock().unwrap().items.len();
+    let mut write = pin!(db.interleave(db.put(1, number(1)), backfill));
+    // The member stops in the step in which the item appears.
+    poll_fn(|context| {
+        let is_done = write.as_mut().poll(context).is_ready();
+        let store = db.store.lock().unwrap();
+        if is_done || store.items.keys().any(|key| is_dynamodb_data(key)) {
+            return Poll::Ready(());
+        }
+        Poll::Pending
+    })
+    .await;
+    assert_eq!(stored_keys(), 3, "the definition, the item and its entry");
+    assert_eq!(entries(&db).await, [item(1, number(1))]);
+}
+
+#[tokio::test]
+async fn a_backfill_waits_for_the_end_of_an_upgrade() {
+    let db = Fixture::new("N").await;
+    db.put(1, number(1)).await;
+    db.store.lock().unwrap().is_upgrading = true;
+    db.ok("UpdateTable", new_index()).await;
+    let job = jobs::list(&db.api.catalog).await.unwrap().remove(0);
+    let error = jobs::resume(&db.api.catalog, job).await.unwrap_err();
+    assert!(error.to_string().contains("feature level 5"), "{error}");
+    db.store.lock().unwrap().is_upgrading = false;
+    db.finish_jobs().await;
     assert_eq!(entries(&db).await, [item(1, number(1))]);
 }
 

@@ -72,7 +72,7 @@ pub async fn get(
     let response = api
         .read(class, api::MAX_VALUE_BYTES, Request::Get { key, level })
         .await;
-    let api::Response::Item { item, context } = response.map_err(problem)? else {
+    let api::Response::Item { item, context, .. } = response.map_err(problem)? else {
         unreachable!("a get returns an item");
     };
     let mut headers = HeaderMap::new();

@@ -195,6 +195,7 @@ async fn the_context_of_a_pending_or_deleted_value_reaches_the_next_write() {
         let api = Fixture::new([Ok(Response::Item {
             item,
             context: STAMP,
+            fence: 0,
         })]);
         let read = api.send("GET /kv/a?consistency=local", "").await;
         assert!(!read.headers().contains_key("quorate-version"));

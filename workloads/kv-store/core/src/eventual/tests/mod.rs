@@ -56,7 +56,7 @@ impl Cluster {
 
     fn read(&mut self, at: usize, key: Bytes, level: ReadLevel) -> (Option<Bytes>, Stamp) {
         match self.request(at, Request::Get { key, level }) {
-            Ok(Response::Item { item, context }) => (item.map(|item| item.value), context),
+            Ok(Response::Item { item, context, .. }) => (item.map(|item| item.value), context),
             other => panic!("unexpected {other:?}"),
         }
     }
