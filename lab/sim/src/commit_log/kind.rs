@@ -322,6 +322,7 @@ impl Kind for CommitLog {
             group: Some(GroupConfig {
                 feature_level: parameters.feature_level,
                 upgrade_at: parameters.upgrade_at,
+                upgrade_levels: parameters.upgrade_levels(),
                 network: parameters.raft_network,
                 counts_snapshots: true,
                 replays_replies: true,
@@ -336,6 +337,7 @@ impl Kind for CommitLog {
             clients: Client::all(&parameters),
             oracle: Oracle::new(parameters.compacts),
             metadata: Arc::default(),
+            applied_requests: Default::default(),
             logs: Default::default(),
             query_response: None,
             backups: Default::default(),

@@ -41,21 +41,26 @@ impl World {
     /// Applies a committed batch to the simulation's copy of the metadata, which must give the member's response.
     pub(super) fn replay_committed(&mut self, applied: &Applied) {
         let mut state = ClusterMetadata::clone(&self.kind.metadata);
-        let mut outcomes = Vec::new();
-        for command in MetadataMachine::commands(applied.command.clone()).expect("it was applied") {
-            self.check_feature_level(&command);
-            outcomes.push(state.apply(command.clone()));
+        let commands = MetadataMachine::commands(applied.command.clone()).expect("it was applied");
+        for command in &commands {
+            self.check_feature_level(command);
+        }
+        let mut requests = std::mem::take(&mut self.kind.applied_requests);
+        let outcomes = requests.apply_batch(&mut state, commands, |state, command| {
+            let outcome = state.apply(command.clone());
             if state.version != self.kind.metadata.version {
                 let before = std::mem::replace(&mut self.kind.metadata, Arc::new(state.clone()));
                 self.check_preconditions(&command, &before);
-                self.check_partitions(&command, &before, &state);
-                self.check_placement(&before, &state);
+                self.check_partitions(&command, &before, state);
+                self.check_placement(&before, state);
                 self.check_declared_min_isr(&command, &before);
                 if let Command::AlterScramUser(change) = &command {
                     self.commit_user_change(change);
                 }
             }
-        }
+            outcome
+        });
+        self.kind.applied_requests = requests;
         assert!(
             outcomes == MetadataMachine::outcomes(applied.response.clone()),
             "metadata: a replay of entry {} gives another response",

@@ -96,7 +96,7 @@ pub struct Parameters {
     pub expires_transactions: bool,
     /// The feature level of the brokers.
     pub feature_level: u32,
-    /// When it is enabled. Until then the cluster is one level lower.
+    /// When it is enabled. Until then the cluster is [`Self::upgrade_levels`] lower.
     pub upgrade_at: Time,
     /// An administrator scales the cluster, changes topics and restarts brokers.
     pub administration: bool,
@@ -133,6 +133,15 @@ pub enum GroupProtocol {
 }
 
 impl Parameters {
+    /// Stored users and declared factors begin at level 6, which must refuse them.
+    pub fn upgrade_levels(&self) -> u32 {
+        if self.feature_level > 6 && (self.stored_users || self.declares_factor) {
+            self.feature_level - 6
+        } else {
+            1
+        }
+    }
+
     /// The number of Raft voters, which are the first brokers.
     pub fn voters(&self) -> usize {
         match self.brokers {

@@ -43,6 +43,7 @@ pub struct CommitLog {
     pub(super) oracle: Oracle,
     /// The committed metadata. No process has a newer version.
     pub(super) metadata: Arc<ClusterMetadata>,
+    pub(super) applied_requests: quorate_commit_log_core::cluster::AppliedRequests,
     pub(super) logs: CommittedLogs,
     pub(super) query_response: Option<Bytes>,
     pub(super) backups: Backups,

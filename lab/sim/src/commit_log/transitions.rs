@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use quorate_commit_log_core::PartitionId;
-use quorate_commit_log_core::cluster::{ClusterMetadata, Command, PartitionState};
+use quorate_commit_log_core::cluster::{ClusterMetadata, Command, LogEnd, PartitionState};
 
 use super::state::World;
 use crate::harness::Phase;
@@ -30,6 +30,18 @@ fn candidates(state: &PartitionState) -> impl Iterator<Item = i32> {
 
 fn is_candidate(state: &PartitionState, broker: i32) -> bool {
     candidates(state).any(|it| it == broker)
+}
+
+/// A log without an epoch has no records, and only its end can be compared.
+fn is_longest(own: &LogEnd, others: Vec<&LogEnd>) -> bool {
+    let (known, empty): (Vec<&LogEnd>, Vec<_>) =
+        others.into_iter().partition(|it| it.last_epoch >= 0);
+    let best = known.iter().map(|it| (it.last_epoch, it.end)).max();
+    empty.iter().all(|it| it.end <= own.end)
+        && best.is_none_or(|best| match own.last_epoch {
+            0.. => best <= (own.last_epoch, own.end),
+            _ => best.1 <= own.end,
+        })
 }
 
 impl Transition<'_> {
@@ -169,15 +181,13 @@ impl Transition<'_> {
         if !has_lost_power && reported.is_none() || matches!(command, Command::AlterIsr(_)) {
             return;
         }
-        let mut compared = new.unverified.iter().filter(|(it, _)| after.is_live(**it));
+        let compared = new.unverified.iter().filter(|(it, _)| after.is_live(**it));
         self.require(
             compared.clone().count() > 0 || candidates(new).count() == 1,
             "unclean election: an unverified log is compared with no other",
         );
         self.require(
-            reported.is_none_or(|own| {
-                compared.all(|(_, it)| (it.last_epoch, it.end) <= (own.last_epoch, own.end))
-            }),
+            reported.is_none_or(|own| is_longest(own, compared.map(|(_, it)| it).collect())),
             "unclean election: a shorter unverified log leads",
         );
     }
@@ -245,11 +255,13 @@ impl World {
         let needed = match command {
             Command::EnableMixedGroups(_) => 6,
             Command::AlterScramUser(_) | Command::SetReplicationFactor(_) => 7,
+            Command::BeginRequest(_) => 8,
             _ => 0,
         };
         let is_upgrading = self.now() < self.kind.parameters.upgrade_at;
+        let lacking = u32::from(is_upgrading) * self.kind.parameters.upgrade_levels();
         assert!(
-            needed <= self.kind.parameters.feature_level - u32::from(is_upgrading),
+            needed <= self.kind.parameters.feature_level - lacking,
             "upgrade: the metadata uses a feature level that is not enabled: {command:?}"
         );
         self.counters

@@ -11,7 +11,7 @@ use quorate_store::{Disk, LogError};
 
 use crate::broker::Broker;
 use crate::cluster::control::{Controller, Effect, Input};
-use crate::cluster::{ClusterMetadata, FEATURE_LEVEL, MetadataMachine};
+use crate::cluster::{AppliedRequests, ClusterMetadata, FEATURE_LEVEL, MetadataMachine};
 use crate::{Millis, document, standalone_metadata};
 
 /// The controller's clock is frozen, so no broker session ever expires.
@@ -33,6 +33,7 @@ impl StandaloneController {
     pub fn open(disk: Disk, broker: i32) -> Result<Self, LogError> {
         let state = Arc::new(standalone_metadata::load(&*disk, broker)?);
         let mut controller = Controller::new(broker, SESSION_TIMEOUT, NOW);
+        controller.is_replicated = false;
         for input in [
             Input::Leader(Some(format!("broker-{broker}"))),
             // No other broker reads this metadata, so the highest feature level is safe.
@@ -88,7 +89,8 @@ impl StandaloneController {
     /// Returns `None` and changes nothing if the batch is undecodable or the write fails. The broker then retries or times out.
     fn apply(&mut self, commands: Bytes) -> Option<Bytes> {
         let mut state = ClusterMetadata::clone(&self.state);
-        let response = MetadataMachine::run(&mut state, commands).ok()?;
+        let response =
+            MetadataMachine::run(&mut state, &mut AppliedRequests::default(), commands).ok()?;
         if state.version != self.state.version {
             document::write_as(
                 state.format(),

@@ -78,7 +78,6 @@ impl World {
         self.kind.users.pending = Some(PendingRequest {
             change,
             version: self.kind.metadata.version,
-            term: self.controller_term(),
             deadline: self.now() + REQUEST_TIMEOUT,
         });
         self.trace.event(self.now(), &[19, at as u64], || {
@@ -113,9 +112,6 @@ impl World {
                     since.any(|(_, it)| *it == change),
                     "users: {change:?} is acknowledged but not committed"
                 );
-                users
-                    .acknowledged
-                    .extend(change.password.map(|it| (it, pending.term)));
                 self.counters.add("user changes acknowledged");
             }
             ErrorCode::UNSUPPORTED_VERSION => {
@@ -134,22 +130,12 @@ impl World {
             user: command.name.parse().expect("it is a number"),
             password: salt.map(|it| Password::from_be_bytes(it.try_into().expect("it is one"))),
         };
-        let term = self.controller_term();
         let users = &mut self.kind.users;
-        // A new controller does not know which requests its predecessor has answered.
-        if let Some(sent_in) = change.password.and_then(|it| users.acknowledged.get(&it)) {
-            assert!(
-                term.is_none() || term != *sent_in,
-                "users: the acknowledged {change:?} is applied again, and may undo a later one"
-            );
-            self.counters
-                .add("user changes repeated by a new controller");
-        }
+        assert!(
+            change.password.is_none() || users.changes.values().all(|it| *it != change),
+            "users: {change:?} is applied again, and may undo a later one"
+        );
         users.changes.insert(self.kind.metadata.version, change);
-    }
-
-    fn controller_term(&self) -> Option<u64> {
-        Some(self.raft(self.group_leader()?)?.term())
     }
 }
 

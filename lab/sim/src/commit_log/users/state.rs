@@ -23,8 +23,6 @@ pub struct PendingRequest {
     pub change: Option<Change>,
     /// The committed metadata version when it was sent.
     pub version: i64,
-    /// The term of the active controller at that time.
-    pub term: Option<u64>,
     pub deadline: Time,
 }
 
@@ -40,8 +38,6 @@ pub struct Login {
 pub struct StoredUsers {
     /// The committed changes, by the metadata version that they made.
     pub changes: BTreeMap<i64, Change>,
-    /// The acknowledged passwords, each with its [`PendingRequest::term`].
-    pub acknowledged: BTreeMap<Password, Option<u64>>,
     pub correlation_id: i32,
     pub pending: Option<PendingRequest>,
 }

@@ -14,7 +14,10 @@ use quorate_multi_raft_core::metadata;
 use super::machine::MetadataMachine;
 use super::message::{ControllerHint, ControllerRequest, ControllerResponse, Envelope, Message};
 use super::response_cache::{Requester, ResponseCache};
-use super::state::{BrokerSession, ClusterMetadata, Command, Outcome, level_of};
+use super::state::{
+    APPLIED_REQUESTS_LEVEL, BeginRequest, BrokerSession, ClusterMetadata, Command, Outcome,
+    level_of,
+};
 use crate::tuning::Tuning;
 
 /// Limit on queued requests. Further ones are dropped, and the broker retries.
@@ -59,6 +62,8 @@ pub struct Controller {
     level: u32,
     /// Whether partitions move by themselves after the broker count has changed.
     pub rebalances: bool,
+    /// False for a standalone broker, whose requests no other controller can receive.
+    pub is_replicated: bool,
     /// Limits the size of a proposal.
     pub tuning: Tuning,
     state: Arc<ClusterMetadata>,
@@ -132,6 +137,7 @@ impl Controller {
             since: now,
             level: 0,
             rebalances: true,
+            is_replicated: true,
             tuning: Tuning::default(),
             state: Arc::default(),
             stable_since: None,
@@ -150,6 +156,10 @@ impl Controller {
     /// Whether this controller believes that it is the active one.
     pub fn is_active(&self) -> bool {
         self.leader == Some(self.broker_id)
+    }
+
+    fn records_requests(&self) -> bool {
+        self.is_replicated && self.level >= APPLIED_REQUESTS_LEVEL
     }
 
     fn set_leader(&mut self, leader: Option<i32>, now: Duration) {
@@ -257,6 +267,11 @@ impl Controller {
                 }
                 self.one_way_commands.extend(commands);
             }
+            // The metadata group would refuse it. A new process repeats it after its registration.
+            Message::Request(_)
+                if self.records_requests()
+                    && self.state.version > 0
+                    && !self.state.is_registered(from, session) => {}
             Message::Request(ControllerRequest { number, commands }) => {
                 let requester = (from, session, number);
                 if let Some(outcomes) = self.responses.get(&requester).cloned() {
@@ -320,6 +335,15 @@ impl Controller {
         let (mut commands, mut requesters) = (Vec::new(), Vec::new());
         while let Some((requester, requested)) = self.waiting.pop_first() {
             requesters.push((requester, requested.len()));
+            if self.records_requests() {
+                let (broker, session, number) = requester;
+                commands.push(Command::BeginRequest(BeginRequest {
+                    broker,
+                    session,
+                    number,
+                    commands: requested.len() as i32,
+                }));
+            }
             commands.extend(requested);
             if commands.len() >= self.tuning.max_batch_commands {
                 break;
@@ -404,7 +428,9 @@ mod tests {
     use quorate_kafka::ErrorCode;
     use quorate_multi_raft_core::metadata::Controller as _;
 
+    use super::super::AppliedRequests;
     use super::super::message::BrokerHeartbeat;
+    use super::super::scram::AlterScramUser;
     use super::super::state::{
         AlterIsr, BrokerRegistration, CreateTopic, Elect, FEATURE_LEVEL, Register,
     };
@@ -415,6 +441,7 @@ mod tests {
     struct World {
         controller: Controller,
         state: ClusterMetadata,
+        requests: AppliedRequests,
         now: Duration,
         /// The outcomes in the last response.
         outcomes: Vec<Outcome>,
@@ -427,6 +454,7 @@ mod tests {
             let mut world = Self {
                 controller: Controller::new(0, SESSION_TIMEOUT, Duration::ZERO),
                 state: ClusterMetadata::default(),
+                requests: AppliedRequests::default(),
                 now: Duration::ZERO,
                 outcomes: Vec::new(),
                 last_request: 0,
@@ -457,7 +485,9 @@ mod tests {
             for effect in effects {
                 match effect {
                     Effect::Propose { id, command, .. } => {
-                        let response = MetadataMachine::run(&mut self.state, command).unwrap();
+                        let response =
+                            MetadataMachine::run(&mut self.state, &mut self.requests, command)
+                                .unwrap();
                         self.step(Input::State(Arc::new(self.state.clone())));
                         let outcome = metadata::Outcome::Applied(response);
                         self.step(Input::Proposed { id, outcome });
@@ -535,6 +565,35 @@ mod tests {
         world.receive(0, Message::Request(ControllerRequest { number, commands }));
         assert_eq!(world.outcomes, [fenced]);
         assert_eq!(world.state.version, version);
+    }
+
+    #[test]
+    fn a_new_controller_does_not_restore_a_revoked_password() {
+        let mut world = World::new();
+        world.step(Input::Level(FEATURE_LEVEL));
+        let grant = Command::AlterScramUser(AlterScramUser {
+            name: "u".into(),
+            upsertions: [(1, Default::default())].into(),
+            ..AlterScramUser::default()
+        });
+        let granted = world.request(1, grant.clone());
+        let number = world.last_request;
+        assert_eq!(world.state.scram_users.len(), 1);
+        let revoke = AlterScramUser {
+            name: "u".into(),
+            deletions: [1].into(),
+            ..AlterScramUser::default()
+        };
+        world.request(0, Command::AlterScramUser(revoke));
+
+        world.controller = Controller::new(0, SESSION_TIMEOUT, world.now);
+        world.step(Input::State(Arc::new(world.state.clone())));
+        world.step(Input::Level(FEATURE_LEVEL));
+        world.step(Input::Leader(Some("log-0".into())));
+        let commands = vec![grant];
+        world.receive(1, Message::Request(ControllerRequest { number, commands }));
+        assert_eq!(world.outcomes, [granted]);
+        assert!(world.state.scram_users.is_empty());
     }
 
     #[test]

@@ -5,10 +5,12 @@ use quorate_multi_raft_core::metadata::{Get, Machine};
 use quorate_multi_raft_core::{MIN_INDEX_JUMP, StateMachine, Txn, undecodable};
 use quorate_store::StateError;
 
+use super::applied_requests::AppliedRequests;
 use super::state::{ClusterMetadata, Command, Outcome, format_of, level_of};
 use super::wire::{decode, encode, encode_as};
 
 const STATE: &[u8] = b"state";
+const REQUESTS: &[u8] = b"requests";
 /// Far more leader changes than a member can miss, and far below the limit of an `i32`.
 const LEADER_EPOCH_JUMP: i32 = 100_000;
 
@@ -26,10 +28,17 @@ impl MetadataMachine {
     ///
     /// # Errors
     /// The batch cannot be decoded. The state is unchanged.
-    pub fn run(state: &mut ClusterMetadata, commands: Bytes) -> Result<Bytes, StateError> {
+    pub fn run(
+        state: &mut ClusterMetadata,
+        requests: &mut AppliedRequests,
+        commands: Bytes,
+    ) -> Result<Bytes, StateError> {
         let commands = decode_batch(commands)?;
-        let outcomes = commands.into_iter().map(|command| state.apply(command));
-        Ok(encode(&outcomes.collect::<Vec<_>>()))
+        Ok(encode(&requests.apply_batch(
+            state,
+            commands,
+            ClusterMetadata::apply,
+        )))
     }
 
     /// Decodes a batch of commands.
@@ -50,7 +59,15 @@ impl StateMachine for MetadataMachine {
     fn apply(&self, txn: &mut Txn<'_, '_>, _: u64, command: Bytes) -> Result<Bytes, StateError> {
         let mut state = Self::read(&|key| txn.get(key))?;
         let before = state.version;
-        let response = Self::run(&mut state, command)?;
+        let known = txn
+            .get(REQUESTS)?
+            .map_or(Ok(AppliedRequests::default()), decode);
+        let known = known.map_err(|reason| undecodable("the applied requests", reason))?;
+        let mut requests = known.clone();
+        let response = Self::run(&mut state, &mut requests, command)?;
+        if requests != known {
+            txn.put(REQUESTS, encode(&requests));
+        }
         if state.version != before {
             txn.put(STATE, encode_as(state.format(), &state));
         }

@@ -24,6 +24,7 @@
 //! 6. **Consumers never read records that can be truncated.** A leader reports no high watermark until the whole ISR has reported
 //!    in its epoch. The high watermark is then at least its predecessor's.
 
+mod applied_requests;
 mod controller;
 #[cfg(test)]
 mod controller_tests;
@@ -34,6 +35,7 @@ mod state;
 mod transaction_message;
 pub(crate) mod wire;
 
+pub use applied_requests::AppliedRequests;
 pub use machine::MetadataMachine;
 pub use message::*;
 pub(crate) use state::ReplicationPlanner;

@@ -1,8 +1,7 @@
 //! The controller's most recent responses, with which it answers a repeated request.
 //!
-//! A broker repeats a request at every heartbeat until it has the response. A delayed copy that
-//! was applied again could undo a later change, and so bring back a revoked password. The cache is
-//! not replicated, so the next controller can still apply such a copy.
+//! A broker repeats a request at every heartbeat until it has the response. The cache spares such a
+//! copy a commit. It is not replicated: a later controller relies on [`super::AppliedRequests`].
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -26,6 +26,7 @@ mod epochs;
 mod fetch;
 mod index;
 mod isolation;
+mod last_epoch;
 mod max_timestamp;
 mod memory;
 mod partial_summary;
@@ -90,6 +91,8 @@ pub struct Log {
     /// Replaced whenever a segment file is rewritten or deleted; see [`LogSnapshot`].
     layout: Arc<()>,
     tail: Tail,
+    /// The last leader epoch of a log that had no records when it was opened.
+    deleted_epoch: Option<i32>,
     /// The position of the active segment's last batch, unless it came from a summary.
     last_position: Option<u64>,
     summarized: Summarized,
@@ -259,7 +262,12 @@ impl Log {
         self.tail.producers.backdate(header, now);
     }
 
-    /// The leader epoch of the last record; `None` if there never was one.
+    /// Like [`Self::last_epoch`], and also if that record was deleted before the log was opened.
+    pub fn last_epoch_ever(&self) -> Option<i32> {
+        self.last_epoch().or(self.deleted_epoch)
+    }
+
+    /// The leader epoch of the last record; `None` if there was none since the log was opened.
     pub fn last_epoch(&self) -> Option<i32> {
         self.tail.epochs.0.last().map(|last| last.epoch)
     }

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use quorate_store::{Disk, File, LogError, Position, RecoveryPointFile};
 
 use super::bounds::Bounds;
+use super::last_epoch::LastEpoch;
 use super::partial_summary::{PartialSummary, Summarized};
 use super::recovery_point::RecoveryPoint;
 use super::tail::Tail;
@@ -83,6 +84,11 @@ pub fn open(
         true => synced.record(end)?,
         false => synced.checkpoint(end)?,
     }
+    let deleted_epoch = if tail.epochs.0.is_empty() && tail.end > 0 {
+        LastEpoch::read(&*disk, &dir, tail.end)?
+    } else {
+        None
+    };
     let mut log = Log {
         to_flush: Some(disk.open(&path).map_err(io)?),
         disk,
@@ -98,6 +104,7 @@ pub fn open(
         flushed_bytes: (last, tail.segment.bytes),
         checkpointed: tail.end,
         tail,
+        deleted_epoch,
         last_position,
         summarized,
         summary_interval: Tuning::default().summary_interval_bytes,

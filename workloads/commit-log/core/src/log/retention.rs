@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use quorate_store::LogError;
 
+use super::last_epoch::LastEpoch;
 use super::segment::Segment;
-use super::{Log, io_error, segment, tail};
+use super::{Log, io_error, is_full, segment, tail};
 use crate::{Millis, Offset};
 
 /// A wholly deleted active segment is rolled if it is above one part in this many of `segment.bytes`.
@@ -99,7 +100,21 @@ impl Log {
         self.write_bounds(start, self.tail.segment.base)?;
         self.start = start;
         self.tail.epochs.truncate_from_start(start);
-        self.delete_segments_before_start()
+        self.delete_segments_before_start()?;
+        self.save_last_epoch()
+    }
+
+    /// Stores the last epoch once all records are deleted. That follows the deletion, which must get
+    /// the last space of a full disk. Elections also order a log without its epoch.
+    fn save_last_epoch(&self) -> Result<(), LogError> {
+        let end = self.tail.end;
+        let Some(epoch) = self.last_epoch().filter(|_| self.start == end) else {
+            return Ok(());
+        };
+        match (LastEpoch { epoch, end }).write(&*self.disk, &self.dir) {
+            Err(error) if is_full(&error) => Ok(()),
+            written => written,
+        }
     }
 
     /// Whether a whole segment below the log start offset still has its file.

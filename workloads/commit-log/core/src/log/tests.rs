@@ -633,3 +633,19 @@ fn the_audit_finds_state_that_differs_from_the_segments() {
         );
     }
 }
+
+#[test]
+fn a_log_whose_records_were_all_deleted_keeps_its_last_epoch() {
+    let disk = MemFs::default();
+    let mut log = create(&disk, 400);
+    append(&mut log, 3, 30).unwrap();
+    let epoch = log.last_epoch();
+    assert!(epoch.is_some());
+    log.advance_start_offset(3).unwrap();
+    drop(log);
+    let mut log = open_with(&disk, 400).unwrap().0;
+    assert_eq!((log.bytes(), log.end_offset()), (0, 3));
+    assert_eq!(log.last_epoch_ever(), epoch);
+    log.truncate_fully(9, 0).unwrap();
+    assert_eq!(log.last_epoch_ever(), None);
+}

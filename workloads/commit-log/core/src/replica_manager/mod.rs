@@ -270,7 +270,7 @@ impl ReplicaManager {
     pub fn log_ends(&self) -> Vec<PartitionLogEnd> {
         let ends = self.partitions.iter().map(|(id, partition)| {
             let log_end = partition.log().map_or(LogEnd::default(), |log| LogEnd {
-                last_epoch: log.last_epoch().unwrap_or(-1),
+                last_epoch: log.last_epoch_ever().unwrap_or(-1),
                 end: log.end_offset(),
             });
             PartitionLogEnd {

@@ -139,19 +139,11 @@ impl ClusterMetadata {
             let reason = format!("broker {} leads the partition", partition_state.leader);
             return refuse(ErrorCode::ELECTION_NOT_NEEDED, reason);
         }
-        // Reversed, so that the earlier replica wins a tie.
-        let candidates = partition_state
-            .replicas
-            .iter()
-            .rev()
-            .filter(|one| live.contains(one));
-        let log_end = |broker: &&i32| {
-            partition_state
-                .unverified
-                .get(*broker)
-                .map(|one| (one.last_epoch, one.end))
-        };
-        let Some(leader) = candidates.max_by_key(log_end).copied() else {
+        let replicas = partition_state.replicas.iter().copied();
+        let mut candidates = replicas.filter(|one| live.contains(one));
+        let reported = |broker| Some((broker, partition_state.unverified.get(&broker)?));
+        let longest = super::LogEnd::longest(candidates.clone().filter_map(reported));
+        let Some(leader) = longest.or_else(|| candidates.next()) else {
             let reason = "no replica of the partition is alive".into();
             return refuse(ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE, reason);
         };

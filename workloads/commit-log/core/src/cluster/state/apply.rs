@@ -69,6 +69,8 @@ choice! {
         24 SetReplicationFactor(SetReplicationFactor),
         /// Changes the SCRAM credentials of one user.
         25 AlterScramUser(AlterScramUser),
+        /// Makes the next commands of the batch a request that is applied at most once.
+        26 BeginRequest(BeginRequest),
     }
 }
 
@@ -160,6 +162,18 @@ quorate_kafka::message! {
     /// Allocates a block of ids for idempotent producers.
     struct AllocateProducerIds {}
 
+    /// Identifies a broker's request.
+    struct BeginRequest {
+        /// The broker.
+        broker: i32,
+        /// Its session.
+        session: i64,
+        /// The request number.
+        number: i64,
+        /// How many commands follow.
+        commands: i32,
+    }
+
     /// Records that all brokers support feature level 6.
     struct EnableMixedGroups {}
 }
@@ -218,6 +232,7 @@ impl ClusterMetadata {
                     "the cluster metadata is not initialized yet: broker 0 has not started".into();
                 refuse(ErrorCode::REQUEST_TIMED_OUT, reason)
             }
+            Command::BeginRequest(_) => NO_CHANGE,
             Command::Register(register) => self.register(register),
             Command::Fence(whom) => self.fence(&whom),
             Command::Unfence(target) => self.unfence(&target),

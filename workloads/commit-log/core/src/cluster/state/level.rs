@@ -10,7 +10,9 @@ use crate::planted::planted;
 use crate::topic_configs::{APPEND_TIME, UNFLUSHED, needs_level_4};
 
 /// The highest feature level that this build knows.
-pub const FEATURE_LEVEL: u32 = 7;
+pub const FEATURE_LEVEL: u32 = 8;
+/// The level from which the metadata group records the requests that it has applied.
+pub const APPLIED_REQUESTS_LEVEL: u32 = 8;
 
 impl Command {
     /// The feature level that the command requires; 0 if every build supports it.
@@ -52,6 +54,7 @@ impl Command {
             Self::EnableMixedGroups(_) => 6,
             Self::AlterScramUser(_) if planted!(StoresUsersBeforeUpgrade) => 6,
             Self::SetReplicationFactor(_) | Self::AlterScramUser(_) => 7,
+            Self::BeginRequest(_) => APPLIED_REQUESTS_LEVEL,
         }
     }
 }

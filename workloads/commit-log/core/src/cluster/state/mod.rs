@@ -32,11 +32,11 @@ use quorate_kafka::apis::ConfigEntry;
 
 pub use alter::{AddPartitions, AlterTopic, Elect};
 pub use apply::{
-    AddAssigned, AllocateProducerIds, AlterIsr, BrokerSession, Command, CreateAssigned,
-    CreateTopic, Delete, PartitionLogEnd, Reassign, Rebalance, Register, ReplicaFailed,
-    SetReplicationFactor,
+    AddAssigned, AllocateProducerIds, AlterIsr, BeginRequest, BrokerSession, Command,
+    CreateAssigned, CreateTopic, Delete, PartitionLogEnd, Reassign, Rebalance, Register,
+    ReplicaFailed, SetReplicationFactor,
 };
-pub use level::{FEATURE_LEVEL, format_of, level_of};
+pub use level::{APPLIED_REQUESTS_LEVEL, FEATURE_LEVEL, format_of, level_of};
 pub use outcome::Outcome;
 pub use partition_id::PartitionId;
 pub use partition_state::{LogEnd, PartitionState};

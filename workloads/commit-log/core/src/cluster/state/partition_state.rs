@@ -49,10 +49,32 @@ quorate_kafka::message! {
 
     /// The end of a log.
     struct LogEnd {
-        /// The leader epoch of the last record, or -1 if the log is empty or unreadable.
+        /// The leader epoch of the last record, or -1 if that is unknown: the log has no record, or is unreadable.
         last_epoch: i32 = -1,
         /// The log end offset.
         end: i64,
+    }
+}
+
+impl LogEnd {
+    /// The broker with the longest log: the highest epoch, then the highest end. The earlier wins a tie.
+    ///
+    /// A log without records may not know its epoch, as when it has restarted at its leader's log
+    /// start offset. Everything below its end was committed and deleted, so it wins unless the
+    /// longest other log goes further. Otherwise those offsets would be used again.
+    pub fn longest<'a>(
+        logs: impl DoubleEndedIterator<Item = (i32, &'a Self)> + Clone,
+    ) -> Option<i32> {
+        let longest = |has_epoch: bool| {
+            // `max_by_key` returns the last maximum.
+            let logs = logs
+                .clone()
+                .rev()
+                .filter(|(_, it)| (it.last_epoch >= 0) == has_epoch);
+            logs.max_by_key(|(_, it)| (it.last_epoch, it.end))
+        };
+        let finalists = longest(true).into_iter().chain(longest(false));
+        Some(finalists.max_by_key(|(_, it)| it.end)?.0)
     }
 }
 
@@ -162,18 +184,14 @@ impl PartitionState {
     /// The live unverified replica with the longest log, once enough are live to compare.
     fn longest_unverified(
         &self,
-        live: impl DoubleEndedIterator<Item = i32>,
+        live: impl Iterator<Item = i32>,
         is_unflushed: bool,
     ) -> Option<i32> {
         let all = self.isr.len() + self.elr.len() + self.unverified.len();
-        // `max_by_key` returns the last maximum, so the earlier replica wins a tie.
-        let there = live.rev().filter_map(|broker| {
-            let log_end = self.unverified.get(&broker)?;
-            Some(((log_end.last_epoch, log_end.end), broker))
-        });
+        let there = live.filter_map(|broker| Some((broker, self.unverified.get(&broker)?)));
         let there: Vec<_> = there.collect();
         if planted!(FirstOneBackLeads) {
-            return there.last().map(|(_, broker)| *broker);
+            return there.first().map(|(broker, _)| *broker);
         }
         let compared = if is_unflushed {
             all
@@ -183,7 +201,6 @@ impl PartitionState {
         if there.len() < compared {
             return None;
         }
-        let longest = there.into_iter().max_by_key(|(log_end, _)| *log_end);
-        longest.map(|(_, broker)| broker)
+        LogEnd::longest(there.into_iter())
     }
 }

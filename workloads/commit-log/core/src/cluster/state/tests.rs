@@ -408,3 +408,24 @@ fn a_partition_created_on_fenced_brokers_is_led_by_the_first_to_return() {
         assert_eq!(state.topics["u"].partitions[0].leader, leader);
     }
 }
+
+#[test]
+fn a_stale_log_does_not_win_against_one_whose_records_were_all_deleted() {
+    // The last epochs and ends of two logs, and the winner.
+    for (first, second, winner) in [
+        ((2, 21), (5, 105), 1),
+        ((2, 21), (-1, 105), 1),
+        ((5, 105), (-1, 105), 1),
+        ((5, 110), (-1, 105), 0),
+        ((2, 21), (-1, 0), 0),
+    ] {
+        let mut state = state(2, 2, 2);
+        sync_all(&mut state, 0);
+        for broker in 0..2 {
+            state.apply(fence(broker));
+        }
+        state.apply(after_outage(0, first.0, first.1));
+        state.apply(after_outage(1, second.0, second.1));
+        assert_eq!(first_partition(&state).0, winner, "{first:?} {second:?}");
+    }
+}
