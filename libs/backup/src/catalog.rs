@@ -104,9 +104,8 @@ impl Backup {
                 Ok(())
             }
             Err(error) if error.is::<StoreError>() => Err(error),
-            Err(error) => match store.wait(store.objects.put(&mark, format!("{error:#}\n").into()))
-            {
-                Ok(_) => Err(error),
+            Err(error) => match store.put(&mark, format!("{error:#}\n").into()) {
+                Ok(()) => Err(error),
                 Err(cause) => Err(anyhow!(
                     "{error:#}; it cannot be marked, so retention still counts it: {cause}"
                 )),

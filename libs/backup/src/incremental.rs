@@ -144,7 +144,7 @@ impl BackupStore {
     fn write_chunk(&self, backup: &str, data: &[u8]) -> Result<String> {
         let stored = lz4_flex::block::compress_prepend_size(data);
         let name = chunk_name(backup, &stored);
-        self.wait(self.objects.put(&self.chunk_path(&name), stored.into()))?;
+        self.put(&self.chunk_path(&name), stored.into())?;
         self.read_chunk(&name)
             .context("the upload failed verification")?;
         Ok(name)

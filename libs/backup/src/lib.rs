@@ -23,6 +23,7 @@ mod download;
 mod incremental;
 mod manifest;
 mod part;
+mod put;
 mod reader;
 mod reloading_bucket;
 mod retention;

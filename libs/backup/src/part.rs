@@ -89,11 +89,7 @@ impl BackupStore {
         self.read_part(name, &manifest, &mut |_| Ok(()))
             .context("the upload failed verification")?;
         let json = serde_json::to_vec_pretty(&manifest)?;
-        self.wait(
-            self.objects
-                .put(&self.file(name, part.index, "json")?, json.into()),
-        )
-        .map(drop)
+        self.put(&self.file(name, part.index, "json")?, json.into())
     }
 
     pub(crate) fn manifest(&self, name: &str, part: usize) -> Result<Option<Manifest>> {

@@ -21,7 +21,7 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(600);
 
 /// A failed call to the store. It says nothing about the state of a backup.
 #[derive(Debug)]
-pub(crate) struct StoreError(String);
+pub(crate) struct StoreError(pub(crate) String);
 
 impl fmt::Display for StoreError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

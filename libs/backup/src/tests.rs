@@ -1,6 +1,7 @@
 //! Tests of the backup format and of retention, on a volume.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use quorate_wire::BackupPart;
@@ -282,5 +283,22 @@ fn a_damaged_or_missing_chunk_is_reported_and_not_reused() {
         fs::remove_file(&chunk_files(folder)[3]).unwrap();
         assert!(!increment(store, "5-own"));
         assert!(error_of(store, "4-own").contains("is missing"));
+    });
+}
+
+#[test]
+fn other_users_cannot_read_a_backup_on_a_volume() {
+    with_store(|store, folder| {
+        // An interrupted attempt has left its staged file.
+        fs::create_dir_all(folder.join("a")).unwrap();
+        fs::write(folder.join("a/part-0.data#1"), "").unwrap();
+        write(store, "a", (0, 1), 10);
+        for file in ["a/part-0.data", "a/part-0.json"] {
+            let mode = fs::metadata(folder.join(file))
+                .unwrap()
+                .permissions()
+                .mode();
+            assert_eq!(mode & 0o777, 0o640, "{file}");
+        }
     });
 }

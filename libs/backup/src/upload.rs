@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use bytes::Bytes;
-use object_store::{ObjectStoreExt, WriteMultipart};
+use object_store::WriteMultipart;
 
 use crate::store::{BackupStore, TIMEOUT};
 
@@ -71,7 +71,7 @@ impl<'a> Upload<'a> {
     fn open_segment(&self) -> Result<WriteMultipart> {
         let store = self.store;
         let path = store.segment(self.name, self.part, self.segments.len())?;
-        let upload = store.wait(store.objects.put_multipart(&path))?;
+        let upload = store.put_multipart(&path)?;
         let chunk_bytes = if store.volume.is_some() {
             VOLUME_CHUNK_BYTES
         } else {
