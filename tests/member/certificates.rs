@@ -101,7 +101,41 @@ async fn clients_get_tls_and_the_admin_listener_demands_a_certificate() {
         201,
         "clients need no certificate"
     );
-    assert!(put(None).await.is_err(), "without TLS there is no answer");
+    assert_eq!(put(None).await.unwrap().problem(), "tls-required");
+}
+
+#[tokio::test]
+async fn plaintext_clients_leave_the_admin_listener_closed() {
+    let mut cluster = Cluster::prepare(1, &["--client-tls-mode=disable"]);
+    let (ca, dir) = (authority(), cluster.root.path().join("tls"));
+    issue(&dir, "m-0.peers.test", &ca, &[&ca]);
+    let tls = Arc::new(Tls::load(&dir).unwrap());
+    let member = &mut cluster.members[0];
+    member.flags.push(format!("--tls-dir={}", dir.display()));
+    member.start();
+    let status = member
+        .wait_until("the member serves its status", |_| true)
+        .await;
+    assert!(!status.insecure);
+
+    let body = serde_json::to_vec(&Bootstrap {
+        group: 1,
+        incarnation: status.incarnation,
+    })
+    .unwrap();
+    let json = [("content-type", "application/json")];
+    let admin = member.at(7072);
+    let bootstrap = |tls| send_over(admin, tls, "POST", "/admin/bootstrap", &json, body.clone());
+    assert!(bootstrap(None).await.is_err());
+    let response = bootstrap(Some((&tls, "m-0.peers.test"))).await;
+    assert_eq!(response.unwrap().status, 200);
+    member.wait_until("the member is the leader", leads).await;
+
+    let put = send_over(member.at(7070), None, "PUT", "/kv/a", &[], "v").await;
+    assert_eq!(put.unwrap().status, 201);
+    let foreign = [("host", "other.example")];
+    let get = send_over(member.at(7070), None, "GET", "/kv/a", &foreign, "").await;
+    assert_eq!(get.unwrap().problem(), "foreign-host");
 }
 
 #[tokio::test]

@@ -5,7 +5,7 @@ use quorate_cache_core::{Engine, ProgressHook, Settings};
 use quorate_member_runtime::backup::Backups;
 use quorate_member_runtime::metadata::MetadataGroup;
 use quorate_member_runtime::volume::{DEFAULT_RESERVE_BYTES, Volume};
-use quorate_member_runtime::{ClientListener, Member};
+use quorate_member_runtime::{ClientListener, Member, Protocol};
 use quorate_server_base::required_task::required;
 use quorate_server_base::watched_file::WatchedFile;
 
@@ -89,7 +89,7 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         engine,
         limits,
         rss: Some(RssSampler::open(settings.memory_bytes).context("/proc must be mounted")?),
-        tls: member.info.tls.clone(),
+        tls: member.client_tls(Protocol::Redis),
         heartbeat: member.heartbeat.clone(),
         metrics: Metrics::new(&member.registry)?,
     };

@@ -9,7 +9,7 @@ use quorate_commit_log_core::backup::is_unused;
 use quorate_commit_log_core::{Broker, StandaloneController, Users};
 use quorate_member_runtime::backup::Backups;
 use quorate_member_runtime::metadata::MetadataGroup;
-use quorate_member_runtime::{ClientListener, Member};
+use quorate_member_runtime::{ClientListener, Member, Protocol};
 use quorate_server_base::auth::Authenticator;
 use quorate_server_base::client_tls::watch_client_ca;
 use quorate_store::{Disk, RealFs};
@@ -46,7 +46,7 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         max_request_bytes: settings.max_request_bytes,
         max_held_bytes: limits::max_held_bytes(&settings),
         drain_timeout: settings.common.drain_timeout(),
-        tls: member.info.tls.clone(),
+        tls: member.client_tls(Protocol::Kafka),
         client_ca: settings
             .client_ca_file
             .clone()
@@ -160,7 +160,7 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     let (report_skipped, skipped_schemas) = watch::channel(None);
     let mut routes = Api::new(running.broker.clone(), id, url).routes(report_skipped);
     // Passwords are accepted only over TLS. The routes refuse a request that has no principal.
-    if let Some(users) = users.filter(|_| member.info.tls.is_some()) {
+    if let Some(users) = users.filter(|_| settings.common.has_client_tls()) {
         routes = routes.layer(from_fn_with_state(users, check_password));
     }
     member.serve_clients(ClientListener {

@@ -227,16 +227,16 @@ impl Settings for MemberSettings {
                 errors.add("name", "must end with the broker id, as in name-0");
             }
         }
-        if self.client_ca_file.is_some() && self.common.tls_dir.is_none() {
-            errors.add("client_ca_file", "needs tls-dir");
+        if self.client_ca_file.is_some() && !self.common.has_client_tls() {
+            errors.add("client_ca_file", "needs tls-dir and TLS for clients");
         }
         self.oauth.check(errors);
         if self.oauth.oauth_issuer.is_some()
-            && (self.common.tls_dir.is_none() || self.policy().is_none())
+            && (!self.common.has_client_tls() || self.policy().is_none())
         {
             errors.add(
                 "oauth_issuer",
-                "needs tls-dir, and users-dir or client-ca-file",
+                "needs tls-dir, TLS for clients, and users-dir or client-ca-file",
             );
         }
         if self

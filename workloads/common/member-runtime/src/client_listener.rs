@@ -7,9 +7,10 @@ use axum::Router;
 use quorate_resp::PasswordCheck;
 use quorate_server_base::auth::{Authenticator, Challenge, authenticated};
 use quorate_server_base::conn::ClientAuth;
-use quorate_server_base::http::origin_policy::OriginPolicy;
 use quorate_server_base::http::problem::ErrorFormat;
 use quorate_server_base::http_listeners::HttpListener;
+use quorate_server_base::tls::Tls;
+use quorate_server_base::tls_required::Protocol;
 use tokio::net::TcpListener;
 
 use crate::lifecycle::Member;
@@ -31,8 +32,6 @@ pub struct ClientListener {
     pub authenticator: Option<Authenticator>,
     /// The response to missing or wrong credentials.
     pub challenge: Challenge,
-    /// Whether `Host` is checked only if `allowed-hosts` is set. For kinds released without the check.
-    pub is_host_check_opt_in: bool,
     /// Whether connections use small buffers, which limits request headers to 16 KiB.
     pub is_low_memory: bool,
     /// The form of errors, if it is not problem details.
@@ -55,7 +54,6 @@ impl ClientListener {
             public_routes: None,
             authenticator,
             challenge: Challenge::PASSWORD,
-            is_host_check_opt_in: false,
             is_low_memory: false,
             error_format: None,
         }
@@ -68,6 +66,12 @@ impl Member {
         Ok(Authenticator::password(file)?.map(|it| it.with_overlap(&self.overlap)))
     }
 
+    /// The certificates for a client port; `None` if clients use plaintext.
+    pub fn client_tls(&self, protocol: Protocol) -> Option<Arc<Tls>> {
+        let mode = self.settings.effective_client_tls_mode();
+        self.info.tls.as_ref()?.for_clients(mode, protocol)
+    }
+
     /// Serves clients until shutdown.
     pub fn serve_clients(&self, clients: ClientListener) {
         let mut routes = clients.routes;
@@ -77,22 +81,17 @@ impl Member {
         if let Some(public) = clients.public_routes {
             routes = routes.merge(public);
         }
-        let origin_policy =
-            if clients.is_host_check_opt_in && self.settings.allowed_hosts.is_empty() {
-                OriginPolicy::any_host(self.settings.allowed_origins.clone())
-            } else {
-                self.settings.origin_policy()
-            };
         let config = HttpListener {
             name: clients.name,
             listener: clients.listener,
             client_auth: ClientAuth::Disabled,
-            origin_policy,
+            origin_policy: self.settings.origin_policy(),
             max_connections: clients.max_connections,
             routes,
         };
+        let tls = self.client_tls(Protocol::Http(clients.error_format));
         self.http
-            .serve_with(config, clients.is_low_memory, clients.error_format);
+            .serve_with(config, tls, clients.is_low_memory, clients.error_format);
     }
 }
 

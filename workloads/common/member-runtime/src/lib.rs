@@ -30,5 +30,6 @@ mod zone;
 pub use client_listener::{ClientListener, password_check};
 pub use lifecycle::{Kind, Member};
 pub use quorate_server_base::accept::{Acceptor, Incoming};
+pub use quorate_server_base::tls_required::Protocol;
 pub use settings::{CommonSettings, RaftSettings};
 pub use zone::ZoneSettings;

@@ -12,7 +12,7 @@ use quorate_server_base::memory_budget::MemoryBudget;
 use quorate_server_base::patterns::Patterns;
 use quorate_server_base::resolve::split;
 use quorate_server_base::telemetry::{LogFilter, LogFormat};
-use quorate_server_base::tls::TlsMode;
+use quorate_server_base::tls::{ClientTlsMode, TlsMode};
 use serde::Serialize;
 
 /// The settings of every member: identity, addresses, certificates, shutdown and logging.
@@ -46,6 +46,9 @@ pub struct CommonSettings {
     /// Whether a member with tls-dir also speaks plaintext, while TLS is turned on or off
     #[arg(long, value_enum, default_value_t = TlsMode::Require)]
     pub tls_mode: TlsMode,
+    /// Whether the client ports use TLS; without it, they follow tls-dir and tls-mode
+    #[arg(long, value_enum)]
+    pub client_tls_mode: Option<ClientTlsMode>,
     /// JSON file with the certificate names that open the peer and admin ports; without it, every certificate of the CA does
     #[arg(long)]
     pub allowed_peers_file: Option<PathBuf>,
@@ -106,6 +109,9 @@ impl CommonSettings {
         if self.tls_mode != TlsMode::Require && self.tls_dir.is_none() {
             errors.add("tls_mode", "needs tls-dir");
         }
+        if self.has_client_tls() && self.tls_dir.is_none() {
+            errors.add("client_tls_mode", "needs tls-dir");
+        }
         if self.allowed_peers_file.is_some() && self.tls_dir.is_none() {
             errors.add("allowed_peers_file", "needs tls-dir");
         }
@@ -145,19 +151,44 @@ impl CommonSettings {
         Duration::from_millis(self.drain_timeout_ms)
     }
 
+    /// The mode of the client ports, whether it is set or follows the other ports.
+    pub fn effective_client_tls_mode(&self) -> ClientTlsMode {
+        self.client_tls_mode
+            .unwrap_or(match (&self.tls_dir, self.tls_mode) {
+                (None, _) => ClientTlsMode::Disable,
+                (Some(_), TlsMode::Allow | TlsMode::Prefer) => ClientTlsMode::Allow,
+                (Some(_), TlsMode::Require) => ClientTlsMode::Require,
+            })
+    }
+
+    /// Whether the client ports accept TLS.
+    pub fn has_client_tls(&self) -> bool {
+        self.effective_client_tls_mode() != ClientTlsMode::Disable
+    }
+
     /// The URL scheme at which all members serve their HTTP API.
     pub fn scheme(&self) -> &'static str {
-        match self.tls_dir {
-            Some(_) if self.tls_mode != TlsMode::Allow => "https",
-            _ => "http",
+        match (self.effective_client_tls_mode(), self.tls_mode) {
+            // In tls-mode `allow`, other members may have no certificates yet.
+            (ClientTlsMode::Disable, _) | (ClientTlsMode::Allow, TlsMode::Allow) => "http",
+            (ClientTlsMode::Allow | ClientTlsMode::Require, _) => "https",
         }
     }
 
-    /// The policy of an HTTP API. With plaintext it accepts only the member's own names and
+    /// The policy of a client port. With plaintext it accepts only the member's own names and
     /// `allowed_hosts`, which prevents DNS rebinding.
     pub fn origin_policy(&self) -> OriginPolicy {
+        self.origin_policy_for(self.effective_client_tls_mode() == ClientTlsMode::Require)
+    }
+
+    /// Like [`Self::origin_policy`], for a port that follows `tls_mode`.
+    pub fn admin_origin_policy(&self) -> OriginPolicy {
+        self.origin_policy_for(self.tls_dir.is_some() && self.tls_mode == TlsMode::Require)
+    }
+
+    fn origin_policy_for(&self, requires_tls: bool) -> OriginPolicy {
         let origins = self.allowed_origins.clone();
-        if self.tls_dir.is_some() && self.tls_mode == TlsMode::Require {
+        if requires_tls {
             return OriginPolicy::any_host(origins);
         }
         let names = own_names(&self.name, &self.peer_address);

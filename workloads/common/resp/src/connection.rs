@@ -9,7 +9,7 @@ use crate::reply::{Reply, Version};
 /// The text of an error reply.
 type ErrorReply = &'static str;
 
-const NO_AUTH: ErrorReply = "NOAUTH Authentication required.";
+const NO_AUTH: ErrorReply = "NOAUTH Authentication required. Send the password of the resource's binding, or use `quorate connect`";
 
 /// Whether a password is valid for the default user. `None` stands for a client without `AUTH`.
 pub type PasswordCheck = Arc<dyn Fn(Option<&[u8]>) -> bool + Send + Sync>;

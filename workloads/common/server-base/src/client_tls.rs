@@ -19,7 +19,7 @@ use x509_cert::der::Decode;
 use x509_cert::der::oid::db::rfc4519::COMMON_NAME;
 use x509_cert::name::Name;
 
-use crate::conn::{Conn, HANDSHAKE_TIMEOUT, is_allowed_plaintext};
+use crate::conn::{Conn, HANDSHAKE_TIMEOUT, Transport, detect};
 use crate::reload::reload;
 use crate::tls::Tls;
 
@@ -64,9 +64,10 @@ impl ClientTls {
     /// Performs the handshake. Also returns the subject of the client's certificate, which displays
     /// in the form of RFC 4514.
     pub async fn accept(&self, tcp: TcpStream) -> io::Result<(Conn, Option<Name>)> {
-        if is_allowed_plaintext(&tcp, &self.tls).await? {
-            return Ok((Conn::Left(tcp), None));
-        }
+        let tcp = match detect(tcp, &self.tls).await? {
+            Transport::Plaintext(tcp) => return Ok((Conn::Left(tcp), None)),
+            Transport::Tls(tcp) => tcp,
+        };
         let own = self.tls.server();
         let mut config = ServerConfig::builder_with_provider(Arc::clone(own.crypto_provider()))
             .with_safe_default_protocol_versions()

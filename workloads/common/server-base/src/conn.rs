@@ -10,6 +10,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 use tokio_util::either::Either;
 
 use crate::tls::{Tls, TlsMode};
+use crate::tls_required;
 
 /// Bounds the TLS handshake, so that a silent client cannot hold a connection.
 pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -33,7 +34,8 @@ pub type Conn = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 /// Wraps an accepted connection, and performs the server handshake if `tls` is set.
 ///
 /// # Errors
-/// The handshake failed or took longer than five seconds, or the client is not an allowed peer.
+/// The handshake failed or took longer than five seconds, the client lacks the TLS that the port
+/// requires, or it is not an allowed peer.
 pub async fn accept(
     tcp: TcpStream,
     tls: Option<&Arc<Tls>>,
@@ -42,9 +44,10 @@ pub async fn accept(
     let Some(tls) = tls else {
         return Ok(Either::Left(tcp));
     };
-    if is_allowed_plaintext(&tcp, tls).await? {
-        return Ok(Either::Left(tcp));
-    }
+    let tcp = match detect(tcp, tls).await? {
+        Transport::Plaintext(tcp) => return Ok(Either::Left(tcp)),
+        Transport::Tls(tcp) => tcp,
+    };
     let config = match client_auth {
         ClientAuth::Disabled => tls.server(),
         ClientAuth::Required => tls.mutual_server(),
@@ -57,17 +60,33 @@ pub async fn accept(
     Ok(Either::Right(Box::new(stream.into())))
 }
 
-/// Whether the client speaks plaintext, and the mode accepts that.
-pub(crate) async fn is_allowed_plaintext(tcp: &TcpStream, tls: &Tls) -> io::Result<bool> {
-    if tls.mode == TlsMode::Require {
-        return Ok(false);
+/// What an accepted connection continues with.
+pub(crate) enum Transport {
+    Plaintext(TcpStream),
+    /// The handshake is still to come.
+    Tls(TcpStream),
+}
+
+/// Tells TLS from plaintext by the client's first byte. Fails if a client port refuses plaintext.
+pub(crate) async fn detect(tcp: TcpStream, tls: &Tls) -> io::Result<Transport> {
+    let is_required = tls.mode == TlsMode::Require;
+    if is_required && tls.client_protocol.is_none() {
+        return Ok(Transport::Tls(tcp));
     }
     let mut first = [0];
-    match tokio::time::timeout(HANDSHAKE_TIMEOUT, tcp.peek(&mut first)).await {
-        Ok(peeked) => peeked.map(|_| first != [HANDSHAKE_RECORD]),
-        // A TLS client speaks at once, whereas a pool opens plain connections ahead of their use.
-        Err(_) => Ok(true),
+    let peeked = tokio::time::timeout(HANDSHAKE_TIMEOUT, tcp.peek(&mut first)).await;
+    if first == [HANDSHAKE_RECORD] {
+        return Ok(Transport::Tls(tcp));
     }
+    let Some(protocol) = tls.client_protocol.filter(|_| is_required) else {
+        // A TLS client speaks at once, whereas a pool opens plain connections ahead of their use.
+        peeked.ok().transpose()?;
+        return Ok(Transport::Plaintext(tcp));
+    };
+    if peeked?? == 0 {
+        return Err(io::ErrorKind::UnexpectedEof.into());
+    }
+    Err(Box::pin(tls_required::refuse(tcp, protocol)).await)
 }
 
 /// Wraps an outbound connection. If `tls` is set, performs the client handshake and verifies the name `host`.

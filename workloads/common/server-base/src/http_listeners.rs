@@ -54,23 +54,24 @@ impl HttpListeners {
         })
     }
 
-    /// Serves a listener until shutdown.
+    /// Serves a listener for peers or the operator until shutdown.
     pub fn serve(&self, config: HttpListener) {
-        self.serve_with(config, false, None);
+        self.serve_with(config, self.tls.clone(), false, None);
     }
 
-    /// Like `serve`. `is_low_memory` is for a process with a strict memory budget: request headers
-    /// are then limited to 16 KiB.
+    /// Like `serve`, with the listener's own TLS settings. `is_low_memory` is for a process with a
+    /// strict memory budget: request headers are then limited to 16 KiB.
     pub fn serve_with(
         &self,
         config: HttpListener,
+        tls: Option<Arc<Tls>>,
         is_low_memory: bool,
         error_format: Option<ErrorFormat>,
     ) {
         let server = Server {
             is_low_memory,
             error_format,
-            ..self.server(config, self.tls.clone())
+            ..self.server(config, tls)
         };
         self.tasks.spawn(server.run(self.stop.clone()));
     }

@@ -31,6 +31,7 @@ pub mod surface;
 pub mod telemetry;
 pub mod test_settings;
 pub mod tls;
+pub mod tls_required;
 pub mod watched_file;
 pub mod write_timeout;
 

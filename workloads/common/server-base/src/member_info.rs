@@ -18,7 +18,7 @@ pub struct MemberInfo {
     /// The resource's UID.
     pub cluster: String,
     pub name: String,
-    /// The certificates, if any were given.
+    /// The certificates, if any were given, in the mode of the peer and admin ports.
     pub tls: Option<Arc<Tls>>,
 }
 

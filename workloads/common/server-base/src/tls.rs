@@ -24,6 +24,7 @@ use tokio::sync::watch;
 
 use crate::metrics::Registry;
 use crate::required_task::required;
+use crate::tls_required::Protocol;
 
 /// How often [`Tls::watch`] polls the files.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -71,18 +72,32 @@ pub enum TlsMode {
     Require,
 }
 
-/// The certificates of a folder, always the latest good ones.
-#[derive(Debug)]
+/// Whether the client ports use TLS.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, serde::Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ClientTlsMode {
+    /// Accept only plaintext
+    Disable,
+    /// Accept both
+    Allow,
+    /// Accept only TLS
+    Require,
+}
+
+/// The certificates of a folder, always the latest good ones. Clones share them.
+#[derive(Clone, Debug)]
 pub struct Tls {
     dir: PathBuf,
     pub(crate) mode: TlsMode,
+    /// Set for a client port.
+    pub(crate) client_protocol: Option<Protocol>,
     /// The names that the certificate must cover.
     names: Vec<String>,
     /// `None` admits every certificate of the CA.
     allowed_peers: Option<watch::Receiver<AllowedPeers>>,
-    current: RwLock<Configs>,
-    seen: Mutex<FileStamps>,
-    reload_error: Mutex<Option<String>>,
+    current: Arc<RwLock<Configs>>,
+    seen: Arc<Mutex<FileStamps>>,
+    reload_error: Arc<Mutex<Option<String>>>,
 }
 
 /// The rustls configurations built from the latest valid files.
@@ -111,7 +126,7 @@ pub fn open(
         return Ok(None);
     };
     if mode != TlsMode::Require {
-        tracing::warn!("insecure: every port also accepts plaintext (tls-mode)");
+        tracing::warn!("insecure: the peer and admin ports also accept plaintext (tls-mode)");
     }
     let tls = Arc::new(Tls {
         mode,
@@ -140,16 +155,31 @@ impl Tls {
         let names: Vec<_> = names.iter().map(|name| (*name).to_owned()).collect();
         // Stamps first: a change while reading is then seen by the next poll.
         let seen = stamps(&dir);
-        let current = RwLock::new(read(&dir, &names)?);
+        let current = Arc::new(RwLock::new(read(&dir, &names)?));
         Ok(Self {
             dir,
             mode: TlsMode::Require,
+            client_protocol: None,
             names,
             allowed_peers: None,
             current,
-            seen: Mutex::new(seen),
-            reload_error: Mutex::default(),
+            seen: Arc::new(Mutex::new(seen)),
+            reload_error: Arc::default(),
         })
+    }
+
+    /// The same certificates for a client port; `None` if its mode has no TLS.
+    pub fn for_clients(&self, mode: ClientTlsMode, protocol: Protocol) -> Option<Arc<Self>> {
+        let mode = match mode {
+            ClientTlsMode::Disable => return None,
+            ClientTlsMode::Allow => TlsMode::Allow,
+            ClientTlsMode::Require => TlsMode::Require,
+        };
+        Some(Arc::new(Self {
+            mode,
+            client_protocol: Some(protocol),
+            ..self.clone()
+        }))
     }
 
     /// The most severe current problem with the certificates: expiry, a failed reload, or imminent expiry.

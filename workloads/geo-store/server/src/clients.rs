@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use quorate_geo_store_core::proto::FILE_DESCRIPTOR_SET;
 use quorate_grpc::tools::{self, HealthReporter};
-use quorate_member_runtime::{ClientListener, Member, password_check};
+use quorate_member_runtime::{ClientListener, Member, Protocol, password_check};
 use quorate_server_base::auth::Authenticator;
 use quorate_server_base::fd_limit::FdLimit;
 use quorate_server_base::http_listeners::ADMIN_MAX_FDS;
@@ -55,7 +55,6 @@ impl ClientListeners {
         let client = member.bind_public("client", settings.client_port).await?;
         member.serve_clients(ClientListener {
             public_routes: Some(tools::routes(&health, FILE_DESCRIPTOR_SET)?),
-            is_host_check_opt_in: true,
             ..ClientListener::new(
                 client,
                 self.max_connections,
@@ -71,7 +70,7 @@ impl ClientListeners {
         ));
         let redis = resp::Server::new(handle.clone(), self.authenticator.map(password_check))
             .with_strict_isolation(settings.strict_isolation);
-        let (tls, stop) = (member.info.tls.clone(), member.stop.clone());
+        let (tls, stop) = (member.client_tls(Protocol::Redis), member.stop.clone());
         Ok(tokio::spawn(redis.serve(
             listener,
             tls,

@@ -100,7 +100,7 @@ pub async fn run(settings: MemberSettings, build: Build) -> anyhow::Result<()> {
         name: "admin",
         listener: admin,
         client_auth: ClientAuth::Required,
-        origin_policy: settings.common.origin_policy(),
+        origin_policy: settings.common.admin_origin_policy(),
         max_connections: ADMIN_MAX_CONNECTIONS,
         routes: Admin::new(handle.group(GROUP), settings.request_timeout() * 2)
             .routes()

@@ -157,9 +157,12 @@ impl Settings for MemberSettings {
         ];
         ports.extend(self.etcd_port.map(|port| ("etcd_port", port)));
         if self.etcd_client_ca_file.is_some()
-            && (self.etcd_port.is_none() || self.common.tls_dir.is_none())
+            && (self.etcd_port.is_none() || !self.common.has_client_tls())
         {
-            errors.add("etcd_client_ca_file", "needs etcd-port and tls-dir");
+            errors.add(
+                "etcd_client_ca_file",
+                "needs etcd-port and tls-dir, with TLS for clients",
+            );
         }
         for (id, value, limit) in [
             (

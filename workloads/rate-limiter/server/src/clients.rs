@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::Router;
 use quorate_grpc::tools::HealthReporter;
 use quorate_grpc::unary::Unary;
-use quorate_member_runtime::{ClientListener, Member, password_check};
+use quorate_member_runtime::{ClientListener, Member, Protocol, password_check};
 use quorate_server_base::auth::Authenticator;
 use quorate_server_base::fd_limit::FdLimit;
 use quorate_server_base::http::admission::Admission;
@@ -63,7 +63,6 @@ impl ClientListeners {
         let policy = policy::http::routes(limiter.policy_api().zip(self.administrator));
         member.serve_clients(ClientListener {
             public_routes: Some(grpc::tool_routes(&self.health)?.merge(policy)),
-            is_host_check_opt_in: true,
             ..ClientListener::new(
                 client,
                 self.max_connections,
@@ -73,7 +72,7 @@ impl ClientListeners {
         });
         let redis = Redis {
             limiter,
-            tls: member.info.tls.clone(),
+            tls: member.client_tls(Protocol::Redis),
             password: self.authenticator.map(password_check),
             max_connections: self.max_connections,
             max_request_bytes: settings.max_request_bytes,

@@ -59,7 +59,9 @@ pub(crate) enum CommandError {
     NotInTransaction,
     #[error("EXECABORT Transaction discarded because of previous errors.")]
     ExecAbort,
-    #[error("NOAUTH Authentication required.")]
+    #[error(
+        "NOAUTH Authentication required. Send the password of the resource's binding, or use `quorate connect`"
+    )]
     NoAuth,
     #[error(
         "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> \

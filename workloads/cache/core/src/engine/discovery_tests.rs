@@ -3,7 +3,7 @@
 use super::tests::Client;
 use crate::{Outcome, Publication, SWITCH_MASTER, Settings};
 
-const NO_AUTH: &str = "-NOAUTH Authentication required.";
+const NO_AUTH: &str = "-NOAUTH Authentication required. Send the password of the resource's binding, or use `quorate connect`";
 
 fn client(is_discovery_open: bool) -> Client {
     Client::new(Settings {

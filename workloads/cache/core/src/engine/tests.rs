@@ -200,7 +200,7 @@ fn commands_require_authentication() {
         ..Settings::default()
     });
     client.check(&[
-        ("get a", "-NOAUTH Authentication required."),
+        ("get a", "-NOAUTH Authentication required. Send the password of the resource's binding, or use `quorate connect`"),
         (
             "auth secre",
             "-WRONGPASS invalid username-password pair or user is disabled.",
@@ -216,7 +216,7 @@ fn commands_require_authentication() {
         ("auth default secret", "+OK"),
         ("get a", "$-1"),
         ("reset", "+RESET"),
-        ("get a", "-NOAUTH Authentication required."),
+        ("get a", "-NOAUTH Authentication required. Send the password of the resource's binding, or use `quorate connect`"),
     ]);
     assert!(
         client

@@ -111,7 +111,9 @@ impl JobContext<'_> {
         more: usize,
     ) -> Result<(), ReserveError> {
         if self.needs_auth() {
-            return Err(ReserveError("NOAUTH Authentication required"));
+            return Err(ReserveError(
+                "NOAUTH Authentication required. Send the password of the resource's binding, or use `quorate connect`",
+            ));
         }
         self.server.reserve(reservation, more)?;
         self.server.report_growth();

@@ -17,7 +17,8 @@ use crate::data::DataHandle;
 
 const CHALLENGE: Challenge = Challenge {
     header: "Basic realm=\"quorate\"",
-    hint: "Give a user and password, as `curl -u default:PASSWORD` does, or `Authorization: Bearer PASSWORD`.",
+    hint: "Give a user and password, as `curl -u default:PASSWORD` does, or `Authorization: Bearer PASSWORD`. \
+           The password is in the resource's binding, and `quorate connect` supplies it.",
     ..Challenge::PASSWORD
 };
 

@@ -18,7 +18,8 @@ use super::Api;
 const CHALLENGE: Challenge = Challenge {
     problem: ("unauthorized", "Unauthorized"),
     header: "Basic realm=\"CommitLog\"",
-    hint: "Send a valid user and password, as with `curl --user`.",
+    hint: "Send a valid user and password, as with `curl --user`. They are in the resource's \
+           binding, and `quorate connect` supplies them.",
 };
 
 /// Middleware that finds the `Principal`. The shared authenticator lacks the generated users.
@@ -56,7 +57,7 @@ pub async fn authenticate(
     let Some(access) = api.with_broker(|broker| broker.log_in(user)).await? else {
         require(
             is_encrypted,
-            "Passwords are accepted only over TLS: set spec.tls.",
+            "Passwords are accepted only over TLS. Use https, and set spec.tls.clients to Tls.",
         )?;
         return Ok(CHALLENGE.into_response());
     };

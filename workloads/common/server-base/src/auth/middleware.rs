@@ -31,7 +31,8 @@ impl Challenge {
         problem: ("no-password", "Password needed"),
         // Some clients, such as wget, send a password only after a challenge for Basic.
         header: "Bearer realm=\"quorate\", Basic realm=\"quorate\"",
-        hint: "Give the password as `Authorization: Bearer PASSWORD`.",
+        hint: "Give the password as `Authorization: Bearer PASSWORD`. It is in the resource's \
+               binding, and `quorate connect` supplies it.",
     };
 }
 

@@ -22,9 +22,18 @@ pub fn is_call(request: &Request) -> bool {
 
 /// A Trailers-Only response with the status UNAUTHENTICATED.
 pub fn unauthenticated(message: &'static str) -> Response {
+    denied("16", message)
+}
+
+/// A Trailers-Only response with the status FAILED_PRECONDITION, which clients do not retry.
+pub(crate) fn failed_precondition(message: &'static str) -> Response {
+    denied("9", message)
+}
+
+fn denied(code: &'static str, message: &'static str) -> Response {
     let headers = [
         ("content-type", GRPC),
-        ("grpc-status", "16"),
+        ("grpc-status", code),
         ("grpc-message", message),
     ];
     let refusal = Classified {

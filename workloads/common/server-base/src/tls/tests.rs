@@ -314,3 +314,111 @@ fn expiry_is_reported_and_exported() {
         "{problem:?}"
     );
 }
+
+/// Sends `request` in plaintext to a client port that requires TLS, and returns the whole reply.
+async fn refusal(protocol: Protocol, request: &[u8]) -> Vec<u8> {
+    let (_dir, tls) = member("a.test", &authority("one"));
+    let tls = tls.for_clients(ClientTlsMode::Require, protocol);
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let mut client = TcpStream::connect(listener.local_addr().unwrap())
+        .await
+        .unwrap();
+    let (tcp, _) = listener.accept().await.unwrap();
+    let exchange = async move {
+        client.write_all(request).await.unwrap();
+        let mut reply = Vec::new();
+        // Kafka's port closes with the request unread, which resets the connection.
+        _ = client.read_to_end(&mut reply).await;
+        reply
+    };
+    let (accepted, reply) = tokio::join!(
+        conn::accept(tcp, tls.as_ref(), ClientAuth::Disabled),
+        exchange
+    );
+    assert_eq!(
+        accepted.unwrap_err().to_string(),
+        "the client does not use TLS"
+    );
+    reply
+}
+
+#[tokio::test]
+async fn a_plaintext_client_is_told_to_use_tls() {
+    use axum::response::IntoResponse;
+    let put = "PUT /kv/a HTTP/1.1\r\nhost: a\r\ncontent-length: 1\r\n\r\nv";
+    let custom = Protocol::Http(Some(|_, detail| {
+        format!("custom: {detail}").into_response()
+    }));
+    for (protocol, request, start, part) in [
+        (
+            Protocol::Http(None),
+            put,
+            "HTTP/1.1 400",
+            "problems/tls-required",
+        ),
+        (
+            custom,
+            put,
+            "HTTP/1.1 400",
+            "custom: This port requires TLS.",
+        ),
+        (
+            Protocol::Redis,
+            "*1\r\n$4\r\nPING\r\n",
+            "-ERR This port requires TLS.",
+            "\r\n",
+        ),
+    ] {
+        let reply = String::from_utf8(refusal(protocol, request.as_bytes()).await).unwrap();
+        assert!(reply.starts_with(start) && reply.contains(part), "{reply}");
+        assert!(reply.contains("`quorate connect`"), "{reply}");
+    }
+    let api_versions = b"\0\0\0\x0a\0\x12\0\0\0\0\0\x01\xff\xff";
+    assert_eq!(refusal(Protocol::Kafka, api_versions).await, b"");
+}
+
+#[tokio::test]
+async fn a_plaintext_grpc_call_is_told_to_use_tls() {
+    use hyper_util::rt::{TokioExecutor, TokioIo};
+    let (_dir, tls) = member("a.test", &authority("one"));
+    let tls = tls.for_clients(ClientTlsMode::Require, Protocol::Http(None));
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let client = TcpStream::connect(listener.local_addr().unwrap())
+        .await
+        .unwrap();
+    let (tcp, _) = listener.accept().await.unwrap();
+    tokio::spawn(async move { conn::accept(tcp, tls.as_ref(), ClientAuth::Disabled).await });
+    let handshake =
+        hyper::client::conn::http2::handshake(TokioExecutor::new(), TokioIo::new(client));
+    let (mut sender, connection) = handshake.await.unwrap();
+    tokio::spawn(connection);
+    let call = http::Request::post("http://a.test/etcdserverpb.KV/Range")
+        .header("content-type", "application/grpc")
+        .body(axum::body::Body::from(&[0u8; 5][..]));
+    let response = sender.send_request(call.unwrap()).await.unwrap();
+    assert_eq!(response.headers()["grpc-status"], "9");
+    let message = response.headers()["grpc-message"].to_str().unwrap();
+    assert!(message.starts_with("This port requires TLS."), "{message}");
+}
+
+#[tokio::test]
+async fn client_ports_have_their_own_mode() {
+    let (_dir, tls) = member("a.test", &authority("one"));
+    assert!(
+        tls.for_clients(ClientTlsMode::Disable, Protocol::Kafka)
+            .is_none()
+    );
+    for mode in [ClientTlsMode::Allow, ClientTlsMode::Require] {
+        let port = tls.for_clients(mode, Protocol::Kafka).unwrap();
+        round_trip(&port, Some(&tls), "a.test", ClientAuth::Disabled)
+            .await
+            .unwrap();
+        let plain = round_trip(&port, None, "a.test", ClientAuth::Disabled).await;
+        assert_eq!(plain.is_ok(), mode == ClientTlsMode::Allow);
+    }
+    assert!(
+        round_trip(&tls, None, "a.test", ClientAuth::Required)
+            .await
+            .is_err()
+    );
+}

@@ -142,10 +142,12 @@ pub(crate) async fn run(member: Member, settings: &MemberSettings) -> anyhow::Re
         ..api.clone()
     };
     // The API authenticates its callers itself, because the leader verifies the tokens of attempts.
-    member.serve_clients(ClientListener {
-        is_host_check_opt_in: true,
-        ..ClientListener::new(client, max_connections, api.routes(), None)
-    });
+    member.serve_clients(ClientListener::new(
+        client,
+        max_connections,
+        api.routes(),
+        None,
+    ));
     let bus_routes = http::peer_routes(files.clone(), tokens.clone()).merge(bus_api.routes());
     let agent_routes = agents::routes(handle.clone(), tokens).merge(attempt_api.routes());
     for (name, listener, client_auth, routes) in [
@@ -204,6 +206,7 @@ fn on_output(handle: &Arc<Handle>, output: Output<ReplyTo>) -> Option<Event<Repl
 }
 
 fn backend_config(member: &Member, settings: &MemberSettings) -> kubernetes::Config {
+    let is_https = (settings.client_url.as_ref()).is_some_and(|url| url.starts_with("https://"));
     kubernetes::Config {
         cluster: member.info.cluster.clone(),
         inherited_metadata: settings.inherited_metadata().expect("it was validated"),
@@ -213,7 +216,7 @@ fn backend_config(member: &Member, settings: &MemberSettings) -> kubernetes::Con
             .common
             .tls_dir
             .as_ref()
-            .filter(|_| settings.common.scheme() == "https")
+            .filter(|_| is_https)
             .map(|dir| dir.join("ca.crt")),
         spool_dir: settings
             .data_dir

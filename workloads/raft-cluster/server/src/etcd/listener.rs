@@ -22,7 +22,7 @@ use hyper_util::server::graceful::{GracefulShutdown, Watcher};
 use prometheus::{IntCounter, IntGauge};
 use quorate_etcd_proto::DESCRIPTORS;
 use quorate_grpc::tools::{self, HealthReporter};
-use quorate_member_runtime::Member;
+use quorate_member_runtime::{Member, Protocol};
 use quorate_multi_raft::GroupStatusSource;
 use quorate_server_base::accept::{Acceptor, Incoming};
 use quorate_server_base::client_tls::{ClientTls, common_name, watch_client_ca};
@@ -75,7 +75,7 @@ pub fn serve(
     for method in METHODS {
         server.metrics.initialize(method.labels());
     }
-    let mut tls = member.info.tls.clone();
+    let mut tls = member.client_tls(Protocol::Http(None));
     let client_tls = match &server.settings.etcd_client_ca_file {
         Some(file) => Some(ClientTls {
             tls: tls
