@@ -282,6 +282,24 @@ fn the_registry_takes_the_paths_and_fields_that_confluent_does() {
 }
 
 #[test]
+fn a_faulty_protobuf_schema_gets_422() {
+    let server = TestServer::start();
+    for (fields, expected) in [
+        ("map<string, string> tags = 1;", 200),
+        (
+            "repeated TagsEntry tags = 1; message TagsEntry { option map_entry = true; string key = 1; int32 count = 3; }",
+            422,
+        ),
+    ] {
+        let text = format!("syntax = 'proto3'; message Order {{ {fields} }}");
+        let body = json!({ "schemaType": "PROTOBUF", "schema": text });
+        assert_eq!(server.send("POST /subjects/a/versions", &body).0, expected);
+    }
+    assert_eq!(server.get("/subjects/a/versions"), json!([1]));
+    server.member.stop();
+}
+
+#[test]
 fn the_registry_serves_a_descriptor_as_text() {
     let server = TestServer::start();
     let (descriptor, text) = (

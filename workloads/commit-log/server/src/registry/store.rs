@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use quorate_commit_log_core::{SCHEMAS_TOPIC as TOPIC, Task};
 use quorate_kafka::apis::*;
 use quorate_kafka::{Batch, ErrorCode, NewRecord, ProducerStamp, Request, build_batch};
+use quorate_server_base::trace::PARSER_THREAD;
 use serde_json::Value;
 use tokio::sync::{Mutex, RwLock, oneshot, watch};
 
@@ -269,16 +270,45 @@ fn compacted() -> ConfigEntry {
     }
 }
 
-/// The schema parsers are recursive.
+/// The schema parsers are recursive, and panic on some faulty schemas. `work` only reads the state.
 async fn on_large_stack<T: Send + 'static>(
     work: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {
     let (sender, receiver) = oneshot::channel();
-    let thread = std::thread::Builder::new().stack_size(STACK_BYTES);
+    let thread = std::thread::Builder::new().name(PARSER_THREAD.into());
     thread
+        .stack_size(STACK_BYTES)
         .spawn(move || drop(sender.send(work())))
         .map_err(|error| Code::Store.with(error))?;
     receiver
         .await
         .map_err(|_| Code::InvalidSchema.with("The schema cannot be processed."))?
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use super::*;
+
+    const IN_CHILD: &str = "QUORATE_TEST_PANIC_HOOK";
+
+    /// The panic hook belongs to the whole process, so the test runs in one of its own.
+    #[tokio::test]
+    async fn a_panic_of_a_parser_fails_only_its_request() {
+        if std::env::var_os(IN_CHILD).is_none() {
+            let child = Command::new(std::env::current_exe().unwrap())
+                .arg("a_panic_of_a_parser_fails_only_its_request")
+                .env(IN_CHILD, "1")
+                .output()
+                .unwrap();
+            let printed = String::from_utf8_lossy(&child.stdout);
+            assert!(printed.contains("ok. 1 passed"), "{child:?}");
+            return;
+        }
+        quorate_server_base::trace::exit_on_panic("test");
+        let failed = on_large_stack::<()>(|| panic!("a faulty schema")).await;
+        assert!(failed.is_err());
+        assert!(matches!(on_large_stack(|| Ok(7)).await, Ok(7)));
+    }
 }

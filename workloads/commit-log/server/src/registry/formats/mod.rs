@@ -89,7 +89,8 @@ impl Parsed {
     pub fn validate(&self) -> anyhow::Result<()> {
         match self {
             Self::Avro(schema) => schema.validate(),
-            Self::Protobuf(_) | Self::Json(_) => Ok(()),
+            Self::Protobuf(file) => protobuf::validate(file),
+            Self::Json(_) => Ok(()),
         }
     }
 

@@ -76,6 +76,32 @@ pub fn parse(text: &str, mut imports: Imports) -> Result<FileDescriptor> {
         .context("it defines no file")
 }
 
+/// Checks the map entries, which the parser accepts in any shape if they are written out.
+pub fn validate(file: &FileDescriptor) -> Result<()> {
+    let messages = file.parent_pool().all_messages();
+    for entry in messages.filter(MessageDescriptor::is_map_entry) {
+        ensure!(
+            key_and_value(&entry).is_some(),
+            "the map entry {} must have exactly a key with the number 1 and a value with the number 2, and neither may be repeated",
+            entry.full_name()
+        );
+    }
+    Ok(())
+}
+
+/// The fields of a well-formed map entry. Neither is a map itself.
+fn key_and_value(entry: &MessageDescriptor) -> Option<[FieldDescriptor; 2]> {
+    let fields = [entry.get_field(1)?, entry.get_field(2)?];
+    let is_single = |field: &FieldDescriptor| field.cardinality() != Cardinality::Repeated;
+    (entry.fields().len() == 2 && fields.iter().all(is_single)).then_some(fields)
+}
+
+/// The key and the value of a map. An earlier release may have stored a schema with a malformed
+/// entry, which counts as a plain message.
+fn map_fields(field: &FieldDescriptor) -> Option<[FieldDescriptor; 2]> {
+    key_and_value(field.kind().as_message().filter(|_| field.is_map())?)
+}
+
 /// The deepest nesting of brackets, outside comments and strings.
 fn depth(text: &str) -> usize {
     let (mut rest, mut depth, mut max) = (text.as_bytes(), 0_usize, 0);
@@ -198,22 +224,15 @@ fn check_fields(new: &MessageDescriptor, old: &MessageDescriptor) -> Result<()> 
 }
 
 fn value_kind(field: &FieldDescriptor) -> Kind {
-    match field.kind() {
-        Kind::Message(entry) if field.is_map() => entry.map_entry_value_field().kind(),
-        kind => kind,
-    }
+    map_fields(field).map_or_else(|| field.kind(), |[_, value]| value.kind())
 }
 
 /// Fields with the same encoding can read each other. Repeated numbers are packed, unlike strings and messages.
 fn encoding(field: &FieldDescriptor) -> String {
+    if let Some([key, value]) = map_fields(field) {
+        return format!("map<{}, {}>", encoding(&key), encoding(&value));
+    }
     let number = match field.kind() {
-        Kind::Message(entry) if field.is_map() => {
-            return format!(
-                "map<{}, {}>",
-                encoding(&entry.map_entry_key_field()),
-                encoding(&entry.map_entry_value_field())
-            );
-        }
         Kind::Message(message) => return format!(".{}", message.full_name()),
         Kind::String | Kind::Bytes => return "bytes".into(),
         Kind::Int32 | Kind::Int64 | Kind::Uint32 | Kind::Uint64 | Kind::Bool | Kind::Enum(_) => {

@@ -254,3 +254,28 @@ fn json_references_are_followed_in_every_form_and_place() {
     }
     assert!(Parsed::new(Format::Json, r##"{"$ref":"#none"}"##, Imports::new()).is_err());
 }
+
+#[test]
+fn a_malformed_map_entry_is_invalid_and_a_stored_one_can_be_compared() {
+    let parse = |fields: &str| {
+        let text = format!("syntax = 'proto3'; message Order {{ {fields} }}");
+        Parsed::new(Format::Protobuf, &text, Imports::new()).unwrap()
+    };
+    let written_out = |fields| {
+        let entry = format!("message TagsEntry {{ option map_entry = true; {fields} }}");
+        parse(&format!("repeated TagsEntry tags = 1; {entry}"))
+    };
+    let map = parse("map<string, string> tags = 1;");
+    let same = written_out("string key = 1; string value = 2;");
+    assert!(map.validate().is_ok() && same.validate().is_ok() && same.can_read(&map).is_ok());
+    for fields in [
+        "",
+        "string key = 1; int32 count = 3;",
+        "string key = 1; repeated TagsEntry value = 2;",
+    ] {
+        let faulty = written_out(fields);
+        assert!(faulty.validate().is_err(), "{fields}");
+        assert!(faulty.can_read(&map).is_err() && map.can_read(&faulty).is_err());
+        assert!(faulty.can_read(&faulty).is_ok());
+    }
+}
