@@ -248,6 +248,24 @@ impl Client {
             .iter()
             .try_for_each(|it| check(it.error, "cannot create topic", &it.name))
     }
+
+    /// The effective value of one config of a topic.
+    pub async fn topic_config(&self, topic: &str, name: &str) -> Result<Option<String>> {
+        let request = DescribeConfigsRequest {
+            resources: vec![DescribeConfigsResource {
+                kind: ResourceKind::TOPIC,
+                name: topic.into(),
+                settings: Some(vec![name.into()]),
+            }],
+            ..DescribeConfigsRequest::default()
+        };
+        let Some(described) = self.request_any(3, &request).await?.resources.pop() else {
+            return Ok(None);
+        };
+        check(described.error, "the configs of topic", topic)?;
+        let found = described.settings.into_iter().find(|it| it.name == name);
+        Ok(found.and_then(|it| it.value))
+    }
 }
 
 /// Groups items by topic, as requests list them. The order within a topic is kept.

@@ -24,6 +24,9 @@ const SHORT_POLL_MS: i32 = 50;
 const BUFFER_BYTES: usize = 8 << 20;
 const MIN_PARTITION_BYTES: usize = 64 << 10;
 const MAX_PARTITION_BYTES: usize = 1 << 20;
+/// The decompressed records of all partitions together. A batch beyond its partition's share is
+/// decompressed again for each further part.
+const DECOMPRESSED_BYTES: usize = 32 << 20;
 
 /// The two fetches that may be in flight to a leader. With only one, a partition with a backlog
 /// would wait for the long poll of the others whenever its buffer had been full.
@@ -107,7 +110,10 @@ impl Consumer {
 
     /// An assigned partition, to consume from.
     pub fn partition_mut(&mut self, index: i32) -> Option<&mut PartitionReader> {
-        self.partitions.get_mut(&index)
+        let share = DECOMPRESSED_BYTES / self.partitions.len().max(1);
+        let reader = self.partitions.get_mut(&index)?;
+        reader.max_decompressed_bytes = share.max(MIN_PARTITION_BYTES);
+        Some(reader)
     }
 
     /// An error that has outlasted an ordinary failover.

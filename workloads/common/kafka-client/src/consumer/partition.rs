@@ -34,12 +34,18 @@ pub enum Consumed<'a> {
 
 enum Buffered {
     Batch(FetchedBatch),
-    /// The remaining records of a decompressed batch.
-    Records(BatchHeader, Bytes),
+    /// The next records of a decompressed batch, and the part of it that they do not include.
+    Records(BatchHeader, Bytes, Option<Remainder>),
     Unreadable {
         next: i64,
         reason: String,
     },
+}
+
+/// The records of a compressed batch that start at this byte of its decompressed form.
+struct Remainder {
+    batch: Bytes,
+    start: usize,
 }
 
 impl Buffered {
@@ -52,14 +58,34 @@ impl Buffered {
         }
     }
 
-    fn decompressed(fetched: &FetchedBatch) -> Self {
-        match fetched.batch().decompressed(MAX_DECOMPRESSED_BYTES) {
+    /// Keeps about `max_bytes` of the decompressed records from the byte `start` on. A merge reads
+    /// from every partition at once, so whole batches would multiply the memory by their number.
+    fn decompressed(fetched: &FetchedBatch, start: usize, max_bytes: usize) -> Self {
+        let header = fetched.header;
+        let records = match fetched.batch().decompressed(MAX_DECOMPRESSED_BYTES) {
+            None => return Self::malformed(&header),
             Some(Cow::Borrowed(records)) => {
-                Self::Records(fetched.header, fetched.bytes.slice_ref(records))
+                return Self::Records(header, fetched.bytes.slice_ref(records), None);
             }
-            Some(Cow::Owned(records)) => Self::Records(fetched.header, records.into()),
-            None => Self::malformed(&fetched.header),
+            Some(Cow::Owned(records)) if records.len() <= max_bytes && start == 0 => {
+                return Self::Records(header, records.into(), None);
+            }
+            Some(Cow::Owned(records)) => records,
+        };
+        let mut end = start;
+        let mut rest = &records[start..];
+        while end - start < max_bytes && header.take_record(&mut rest).is_ok() {
+            end = records.len() - rest.len();
         }
+        if end == start {
+            return Self::malformed(&header);
+        }
+        let remainder = (end < records.len()).then(|| Remainder {
+            batch: fetched.bytes.clone(),
+            start: end,
+        });
+        let part = Bytes::copy_from_slice(&records[start..end]);
+        Self::Records(header, part, remainder)
     }
 }
 
@@ -69,6 +95,8 @@ pub struct PartitionReader {
     pub(super) fetch_offset: i64,
     buffer: VecDeque<Buffered>,
     buffered_bytes: usize,
+    /// This partition's share of the memory for decompressed records.
+    pub(super) max_decompressed_bytes: usize,
     /// The end of the log in the last response.
     end: Option<i64>,
     /// When that response was requested.
@@ -84,6 +112,7 @@ impl PartitionReader {
             fetch_offset: position.next,
             buffer: VecDeque::new(),
             buffered_bytes: 0,
+            max_decompressed_bytes: MAX_DECOMPRESSED_BYTES,
             end: None,
             requested_at: i64::MIN,
             quiet: None,
@@ -162,13 +191,25 @@ impl PartitionReader {
             let next = match front {
                 Buffered::Batch(batch) => {
                     self.buffered_bytes -= batch.bytes.len();
-                    *front = Buffered::decompressed(batch);
+                    *front = Buffered::decompressed(batch, 0, self.max_decompressed_bytes);
                     continue;
                 }
-                Buffered::Records(header, records) if records.is_empty() => {
+                Buffered::Records(header, records, Some(remainder)) if records.is_empty() => {
+                    let batch = FetchedBatch {
+                        header: *header,
+                        bytes: remainder.batch.clone(),
+                    };
+                    *front = Buffered::decompressed(
+                        &batch,
+                        remainder.start,
+                        self.max_decompressed_bytes,
+                    );
+                    continue;
+                }
+                Buffered::Records(header, records, None) if records.is_empty() => {
                     header.last_offset() + 1
                 }
-                Buffered::Records(header, records) => {
+                Buffered::Records(header, records, _) => {
                     let mut rest = &records[..];
                     let record = header.take_record(&mut rest).ok();
                     let Some(record) = record.filter(|it| it.offset <= header.last_offset()) else {
@@ -198,5 +239,66 @@ impl PartitionReader {
             position.next = position.next.max(next).min(position.stop);
             self.buffer.pop_front();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_kafka::{NewRecord, ProducerStamp, build_batch};
+
+    use super::*;
+
+    const SNAPPY: i16 = 2;
+
+    /// A batch whose records are one raw Snappy block with one literal.
+    fn compressed(count: usize) -> FetchedBatch {
+        let record = NewRecord {
+            value: Some(&[7; 100]),
+            ..NewRecord::default()
+        };
+        let plain = build_batch(&vec![record; count], ProducerStamp::NONE);
+        let (head, records) = plain.split_at(BatchHeader::BYTES);
+        let length = u16::try_from(records.len()).unwrap();
+        assert!((1 << 7..1 << 14).contains(&length));
+        let varint = [length as u8 | 0x80, (length >> 7) as u8];
+        let literal = (length - 1).to_le_bytes();
+        let mut header = BatchHeader::read(head).unwrap();
+        header.attributes |= SNAPPY;
+        let bytes = [head, &varint, &[61 << 2], &literal, records].concat();
+        FetchedBatch {
+            header,
+            bytes: bytes.into(),
+        }
+    }
+
+    #[test]
+    fn a_large_compressed_batch_is_held_in_parts_and_read_whole() {
+        let mut reader = PartitionReader::new(Position {
+            next: 15,
+            stop: i64::MAX,
+        });
+        reader.max_decompressed_bytes = 1000;
+        let fetched = Fetched {
+            batches: vec![compressed(100)],
+            end: 100,
+            high_watermark: 100,
+        };
+        reader.append(fetched, 0, 0);
+        let mut offsets = Vec::new();
+        while reader.is_readable() {
+            let wanted = offsets.len() + 3;
+            reader.consume(|consumed| {
+                let Consumed::Record(record, _) = consumed else {
+                    panic!("the batch is readable")
+                };
+                let has_room = offsets.len() < wanted;
+                offsets.extend(has_room.then_some(record.offset));
+                has_room
+            });
+            if let Some(Buffered::Records(_, held, _)) = reader.buffer.front() {
+                assert!(held.len() < 1200, "{} bytes are held", held.len());
+            }
+        }
+        assert_eq!(offsets, Vec::from_iter(15..100));
     }
 }

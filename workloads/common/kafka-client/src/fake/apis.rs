@@ -9,6 +9,7 @@ use crate::client::by_topic;
 
 pub(super) const HOST_PREFIX: &str = "broker-";
 pub(super) const PORT: i32 = 9092;
+const CLEANUP_POLICY: &str = "cleanup.policy";
 
 pub(super) fn encode<R: Request>(header: &RequestHeader, response: &R::Response) -> Bytes {
     Bytes::from(encode_response::<R>(header.correlation, header.version, response).concat())
@@ -63,9 +64,19 @@ pub(super) fn respond(
             for topic in request.topics {
                 if !state.topics.contains_key(&topic.name) {
                     state.create_topic(&topic.name, topic.partitions.max(1) as usize);
+                    let policy = topic
+                        .settings
+                        .into_iter()
+                        .find(|it| it.name == CLEANUP_POLICY);
+                    state
+                        .cleanup_policies
+                        .extend(policy.and_then(|it| Some((topic.name, it.value?))));
                 }
             }
             CreateTopicsResponse::default()
+        }),
+        DescribeConfigsRequest::KEY => serve(header, body, |request: DescribeConfigsRequest| {
+            describe_configs(state, request)
         }),
         InitProducerIdRequest::KEY => serve(header, body, |request: InitProducerIdRequest| {
             let allowed = request.transaction.as_ref().map_or(Ok(()), |_| coordinates);
@@ -163,6 +174,27 @@ fn metadata(state: &mut State, request: MetadataRequest) -> MetadataResponse {
         });
     }
     response
+}
+
+fn describe_configs(state: &State, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
+    let resources = request.resources.into_iter().map(|resource| {
+        let policy = state.cleanup_policy(&resource.name);
+        DescribedResource {
+            error: code(policy.ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)),
+            settings: Vec::from_iter(policy.map(|value| DescribedConfig {
+                name: CLEANUP_POLICY.into(),
+                value: Some(value.into()),
+                ..Default::default()
+            })),
+            kind: resource.kind,
+            name: resource.name,
+            message: None,
+        }
+    });
+    DescribeConfigsResponse {
+        resources: resources.collect(),
+        throttle_ms: 0,
+    }
 }
 
 fn produce(state: &mut State, broker: i32, request: ProduceRequest) -> ProduceResponse {

@@ -79,6 +79,19 @@ impl FakeCluster {
     /// Deletes a topic.
     pub fn delete_topic(&mut self, topic: &str) {
         self.state.topics.remove(topic);
+        self.state.cleanup_policies.remove(topic);
+    }
+
+    /// A topic's `cleanup.policy`, if the topic exists. No record is ever cleaned up.
+    pub fn cleanup_policy(&self, topic: &str) -> Option<&str> {
+        self.state.cleanup_policy(topic)
+    }
+
+    /// Sets a topic's `cleanup.policy`.
+    pub fn set_cleanup_policy(&mut self, topic: &str, policy: &str) {
+        self.state
+            .cleanup_policies
+            .insert(topic.into(), policy.into());
     }
 
     /// Advances the start of a partition, as retention does.

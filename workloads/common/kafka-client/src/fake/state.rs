@@ -16,6 +16,8 @@ pub(super) struct State {
     pub leader_epoch: i32,
     /// The ID and the partitions of each topic.
     pub topics: BTreeMap<String, (u128, Vec<Log>)>,
+    /// The `cleanup.policy` of the topics that have set one.
+    pub cleanup_policies: BTreeMap<String, String>,
     pub groups: BTreeMap<String, Offsets>,
     pub transactions: BTreeMap<String, Transaction>,
     last_id: i64,
@@ -51,6 +53,11 @@ impl State {
             .entry(name.into())
             .or_insert((self.last_id as u128, Vec::new()));
         logs.resize_with(partitions.max(logs.len()), Log::default);
+    }
+
+    pub fn cleanup_policy(&self, topic: &str) -> Option<&str> {
+        self.topics.get(topic)?;
+        Some(self.cleanup_policies.get(topic).map_or("delete", |it| it))
     }
 
     pub fn log(&mut self, topic: &str, index: i32) -> Option<&mut Log> {
