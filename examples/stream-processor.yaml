@@ -61,12 +61,13 @@ spec:
 
   #standbyCopies: 0
 
-  # An undecodable record pauses the job. With `deadLetter: {topic: NAME}` it goes there instead, as do late records.
+  # An undecodable record pauses the job. With `deadLetter: {topic: NAME}` it goes there instead, as do late rows.
+  # Without that topic, late rows go to `default.demo.late`, unless you set `lateRows: Drop`.
 
   # How far output may trail its input before that counts against the freshness objective.
   #freshnessObjectiveMs: 60000
 
-  # The image (`image: registry.example.com/quorate:0.6.0`) defaults to the operator's, or on this machine to the
+  # The image (`image: registry.example.com/quorate:0.7.0`) defaults to the operator's, or on this machine to the
   # `quorate-stream-processor` next to `quorate`.
 
   # The size can grow later; the class (`storageClassName: fast`) cannot change.
@@ -86,8 +87,8 @@ spec:
   #  stateCacheBytes: 33554432
   #  stateBufferBytes: 16777216
 
-  # With `tls: {issuer: Operator}` client and peer connections use TLS.
-  # With `auth: {secretName: NAME}` HTTP clients need the password.
+  # Clients use TLS and the generated password in the Secret demo-stp-auth. `quorate connect` supplies both.
+  # The opt-outs are `auth: {anonymous: true}` and `tls: {clients: Plaintext}`.
   # With `backup: {schedule: "@daily", volume: {claimName: NAME}}` it takes savepoints: see docs/operate/backup.md.
 
   #service:

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 use quorate_resource_client::Access;
-use quorate_stream_sql::{Mode, Plan, compile, compile_with};
+use quorate_stream_sql::{Mode, Plan, compile_accepted, compile_with};
 
 pub(crate) use args::StreamArgs;
 use args::StreamCommand;
@@ -27,7 +27,11 @@ pub(crate) async fn stream(host: &HostArgs, args: StreamArgs) -> Result<()> {
             let sql = access.resource()["spec"]["sql"]
                 .as_str()
                 .context("the StreamProcessor has no spec.sql")?;
-            print(&compile(sql).context("spec.sql")?.explain())
+            print(
+                &compile_accepted(sql, Mode::Resource)
+                    .context("spec.sql")?
+                    .explain(),
+            )
         }
         StreamCommand::Run(args) => {
             let (sql, plan) = read_script(&args.file)?;

@@ -4,6 +4,9 @@ use crate::error::Position;
 use crate::expr::Expr;
 use crate::types::Field;
 
+/// A day, which exceeds the offset of any local time that is read as UTC.
+const DEFAULT_MAX_FUTURE_MS: i64 = 86_400_000;
+
 /// A table that is read. Its node has only the physical and metadata columns that the script uses.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Source {
@@ -19,8 +22,18 @@ pub struct Source {
     pub watermark_on_event: bool,
     /// How long a partition without a backlog may be silent until the watermark ignores it.
     pub idle_timeout_ms: Option<i64>,
-    /// How far a record's time may be ahead of the clock. A later record is undecodable.
+    /// `scan.watermark.max-future`, if the table sets it. See [`Self::future_limit_ms`].
     pub max_future_ms: Option<i64>,
+}
+
+impl Source {
+    /// How far a record's time may be ahead of the clock. A later record is undecodable. Generated
+    /// rows have no wrong dates, and so no default limit.
+    pub fn future_limit_ms(&self) -> Option<i64> {
+        let is_kafka = matches!(self.connector, SourceConnector::Kafka(_));
+        self.max_future_ms
+            .or(is_kafka.then_some(DEFAULT_MAX_FUTURE_MS))
+    }
 }
 
 /// The connectors that can be read.
@@ -81,6 +94,10 @@ pub struct Debezium {
     pub has_schema: bool,
     /// `ignore-truncates`: the table keeps its rows when the database's table is truncated.
     pub ignores_truncates: bool,
+    /// `ignore-dropped-columns`: a column that has left the events' schema is null.
+    pub ignores_dropped_columns: bool,
+    /// `whole-rows-without-repeats`: the table may be read without a primary key.
+    pub has_whole_rows_without_repeats: bool,
     /// The key columns of a source. With them it emits upserts, and without them retractions.
     pub primary_key: Vec<usize>,
     /// `unavailable.value.placeholder`: what an event has instead of an unchanged large value.

@@ -66,6 +66,19 @@ pub fn compile(sql: &str) -> Result<Plan, SqlError> {
 /// # Errors
 /// The script is invalid or uses something that is not supported.
 pub fn compile_with(sql: &str, mode: Mode) -> Result<Plan, SqlError> {
+    let plan = compile_accepted(sql, mode)?;
+    if mode != Mode::Test {
+        tables::check_keyless_sources(&plan)?;
+    }
+    Ok(plan)
+}
+
+/// Compiles a script that a job may already run. It skips the checks that only a new or edited
+/// script must pass, so that a script of an earlier release keeps its plan.
+///
+/// # Errors
+/// The script is invalid or uses something that is not supported.
+pub fn compile_accepted(sql: &str, mode: Mode) -> Result<Plan, SqlError> {
     if sql.len() > MAX_SCRIPT_BYTES {
         return Position::START.fail(format!(
             "the script is larger than {} KiB; split it into jobs",
@@ -74,7 +87,9 @@ pub fn compile_with(sql: &str, mode: Mode) -> Result<Plan, SqlError> {
     }
     // On its own thread, no script can overflow the caller's stack or crash the operator.
     std::thread::scope(|scope| {
+        // The panic hook spares a thread of this name (`quorate_telemetry::PARSER_THREAD`).
         let thread = std::thread::Builder::new()
+            .name("input-parser".into())
             .stack_size(STACK_BYTES)
             .spawn_scoped(scope, || build_plan(sql, mode));
         let result = thread.expect("the process can start a thread").join();

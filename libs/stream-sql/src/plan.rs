@@ -8,7 +8,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::connector::{KafkaTable, Sink, SinkConnector, Source, SourceConnector};
+use crate::connector::{KafkaSink, KafkaTable, Sink, SinkConnector, Source, SourceConnector};
 use crate::error::Position;
 use crate::expr::Expr;
 use crate::function::AggregateFunction;
@@ -380,6 +380,16 @@ impl Plan {
             _ => None,
         });
         tables.collect()
+    }
+
+    /// The sink whose brokers and transactions the job's late rows share: the first Kafka sink.
+    /// `None` if there is none, or if no table has a watermark for a row to miss.
+    pub fn late_row_sink(&self) -> Option<&KafkaSink> {
+        self.sources().find(|(_, it)| it.watermark.is_some())?;
+        self.sinks().find_map(|(_, sink)| match &sink.connector {
+            SinkConnector::Kafka(kafka) => Some(&**kafka),
+            _ => None,
+        })
     }
 
     /// The tables that are read, with the indexes of their nodes.

@@ -4,6 +4,7 @@ mod apache_kafka;
 mod api;
 mod avro;
 mod cdc;
+mod defaults;
 mod edits;
 mod example;
 mod flink;

@@ -107,7 +107,9 @@ impl Kind for StreamProcessor {
             },
             checkpoint_interval_ms: rng.u64(40..250),
             standby_copies: rng.u32(..2),
-            dead_letter_topic: Some(Query::DeadLetters.topic()),
+            dead_letter_topic: parameters
+                .has_dead_letter_topic
+                .then(|| Query::DeadLetters.topic()),
             ..Job::default()
         };
         let config = Config {

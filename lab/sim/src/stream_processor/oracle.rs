@@ -177,7 +177,7 @@ impl Oracle {
     pub fn read_output(&mut self, brokers: &mut Brokers, is_ordered: bool) {
         for at in 0..self.outputs.len() {
             let query = self.parameters.script.queries[at];
-            let topic = query.topic();
+            let topic = self.parameters.topic(query);
             let output = &mut self.outputs[at];
             let mut appended = Vec::new();
             for index in 0..self.parameters.output_partitions {

@@ -54,6 +54,8 @@ pub struct Parameters {
     /// Whether a second job continues from a savepoint at the end.
     pub restores_savepoint: bool,
     pub has_late_events: bool,
+    /// Without a dead-letter topic, no record is undecodable, and late rows have their own topic.
+    pub has_dead_letter_topic: bool,
     /// The size of the metadata group.
     pub voters: usize,
     min_replicas: u32,
@@ -99,6 +101,10 @@ impl Parameters {
         let needs_copies = faulty_volume.is_some() || has_lost_volumes;
         let restores_savepoint =
             is_exactly_once && script.start == Start::Earliest && rng.u8(..4) == 0;
+        // A replay of published output could open the window again.
+        let has_late_events = is_exactly_once
+            && !restores_savepoint
+            && script.event_time_queries().eq([Query::Tumble]);
         // A group of one is cheaper to simulate, and allows files with one copy.
         let voters = if has_failures && !needs_copies && rng.bool() {
             1
@@ -124,10 +130,8 @@ impl Parameters {
             has_lost_volumes,
             has_file_errors: has_failures && rng.u8(..4) == 0,
             restores_savepoint,
-            // A replay of published output could open the window again.
-            has_late_events: is_exactly_once
-                && !restores_savepoint
-                && script.event_time_queries().eq([Query::Tumble]),
+            has_late_events,
+            has_dead_letter_topic: !has_late_events || upgrade_at_ms.is_some() || rng.bool(),
             voters,
             min_replicas: 1 + u32::from(needs_copies || rng.bool()),
             max_replicas: if rng.u8(..3) == 0 { NODES } else { VOTERS } as u32,
@@ -171,6 +175,15 @@ impl Parameters {
     /// Whether the first member always holds a savepoint. Frequent bases soon replace its files.
     pub fn holds_savepoint(&self) -> bool {
         self.min_chain_length < 4 && !self.has_silence
+    }
+
+    /// The topic with the output of a query.
+    pub fn topic(&self, query: Query) -> String {
+        if query == Query::DeadLetters && !self.has_dead_letter_topic {
+            format!("{JOB_NAME}.late")
+        } else {
+            query.topic()
+        }
     }
 
     /// The feature level at the end of the run.

@@ -28,8 +28,11 @@ impl World {
         let kind = &mut self.kind;
         let script = kind.parameters.script.clone();
         for query in &script.queries {
-            kind.brokers
-                .create_topic(&query.topic(), kind.parameters.output_partitions, now);
+            kind.brokers.create_topic(
+                &kind.parameters.topic(*query),
+                kind.parameters.output_partitions,
+                now,
+            );
         }
         let input = &mut kind.oracle.input;
         input.extend((0..kind.parameters.partitions).map(|it| InputPartition::new(EVENTS, it)));
@@ -173,7 +176,7 @@ impl World {
             let time = newest - self.rng.i64(0..DISORDER_MS / STEP_MS) * STEP_MS;
             events.push(match (self.rng.u8(..30), self.kind.oracle.closed_window) {
                 _ if partition.topic == VERSIONS => (at, key, newest, Class::OnTime),
-                (0, _) => {
+                (0, _) if self.kind.parameters.has_dead_letter_topic => {
                     self.counters.add("undecodable records");
                     (at, key, time, Class::Undecodable)
                 }

@@ -9,6 +9,7 @@ use crate::types::{DataType, Field};
 const ROW_FORMATS: &[&str] = &["json", "csv", "avro", "avro-confluent", "raw"];
 const CHANGE_FORMATS: &[&str] = &["debezium-json", "debezium-avro-confluent"];
 const DEFAULT_PLACEHOLDER: &str = "__debezium_unavailable_value";
+pub(super) const WHOLE_ROWS: &str = "whole-rows-without-repeats";
 
 /// The key of one of a format's options. `option` is the one that names the format.
 fn key(option: &Property, suffix: &str) -> String {
@@ -89,6 +90,8 @@ pub(super) fn envelope(
     Ok(Some(Debezium {
         has_schema: name == "debezium-json" && options.flag(&key(option, "schema-include"))?,
         ignores_truncates: options.flag(&key(option, "ignore-truncates"))?,
+        ignores_dropped_columns: options.flag(&key(option, "ignore-dropped-columns"))?,
+        has_whole_rows_without_repeats: options.flag(&key(option, WHOLE_ROWS))?,
         primary_key: primary_key.to_vec(),
         placeholder: match options.take(&key(option, "unavailable.value.placeholder")) {
             Some(option) => placeholder(&option)?,

@@ -4,6 +4,7 @@ mod datagen;
 mod derived;
 mod format;
 mod kafka;
+mod keyless;
 mod options;
 mod recovery;
 mod settings;
@@ -20,6 +21,7 @@ use crate::limits::MAX_COLUMNS;
 use crate::syntax::{ColumnSource, CreateTable, FlinkDialect};
 use crate::types::{DataType, Field};
 use datagen::DatagenBuilder;
+pub(crate) use keyless::check_keyless_sources;
 use options::Options;
 pub(crate) use settings::{Settings, TIME_ZONE};
 

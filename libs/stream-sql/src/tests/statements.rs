@@ -142,13 +142,42 @@ fn another_time_zone_needs_a_reset_exactly_if_the_state_depends_on_it() {
 
 #[test]
 fn a_source_that_starts_to_retract_needs_a_reset() {
-    let with = |format| {
+    let with = |options| {
         plan(&format!(
-            "SELECT MAX(n) FROM orders /*+ OPTIONS('format' = '{format}') */"
+            "SELECT MAX(n) FROM orders /*+ OPTIONS('format' = {options}) */"
         ))
     };
-    assert!(compare(&with("json"), &with("avro")).is_compatible());
-    assert!(!compare(&with("json"), &with("debezium-json")).is_compatible());
+    let changes = "'debezium-json', 'debezium-json.whole-rows-without-repeats' = 'true'";
+    assert!(compare(&with("'json'"), &with("'avro'")).is_compatible());
+    assert!(!compare(&with("'json'"), &with(changes)).is_compatible());
+}
+
+#[test]
+fn a_keyless_debezium_source_needs_an_option_unless_it_already_runs() {
+    for format in ["debezium-json", "debezium-avro-confluent"] {
+        let script = |options: &str| {
+            format!(
+                "CREATE TABLE t (id INT, amount INT)
+                 WITH ('connector' = 'kafka', 'topic' = 't', 'format' = '{format}'{options});
+                 CREATE TABLE total (amount INT)
+                 WITH ('connector' = 'kafka', 'topic' = 'total', 'format' = '{format}');
+                 INSERT INTO total SELECT SUM(amount) FROM t"
+            )
+        };
+        let option = format!("'{format}.whole-rows-without-repeats' = 'true'");
+        let error = crate::compile(&script("")).expect_err("it has no key");
+        assert!(
+            error.message.starts_with("`t` needs PRIMARY KEY"),
+            "{error}"
+        );
+        assert!(error.message.contains(&option), "{error}");
+
+        let running = crate::compile_accepted(&script(""), crate::Mode::Resource);
+        let running = running.expect("it keeps its plan");
+        let edited = crate::compile(&script(&format!(", {option}"))).expect("it has the option");
+        let edit = compare(&running, &edited);
+        assert!(edit.is_compatible() && edit.dropped.is_empty() && edit.added.is_empty());
+    }
 }
 
 #[test]

@@ -104,3 +104,5 @@ pub const ALL_INPUT_LATE: &str = "AllInputLate";
 pub const MANY_RECORDS_LATE: &str = "ManyRecordsLate";
 /// Problem code: a high share of the records was recently skipped as undecodable.
 pub const MANY_RECORDS_UNDECODABLE: &str = "ManyRecordsUndecodable";
+/// Problem code: the topic of an `upsert-kafka` sink is not compacted, so retention deletes rows.
+pub const SINK_NOT_COMPACTED: &str = "SinkNotCompacted";

@@ -10,12 +10,13 @@ pub struct CommitLogReference {
     /// Its name.
     #[schemars(length(min = 1, max = 40))]
     pub name: String,
-    /// A user in its `auth.usersSecretName`. The default is its first super user.
+    /// A user in its `auth.usersSecretName`, instead of a generated one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub user: Option<String>,
-    /// If true, generates the user `streamprocessor/NAME` with the rights that the script needs,
-    /// and admits the members in the CommitLog's NetworkPolicy.
+    /// Whether to generate the user `streamprocessor/NAME` with the rights that the script needs,
+    /// and to admit the members in the CommitLog's NetworkPolicy. The default is true, unless `user`
+    /// or `certificateSecretName` is set. With `false` alone, the job logs in as the first super user.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub generate_user: Option<bool>,
     /// A Secret with `tls.crt` and `tls.key`, to authenticate by certificate instead of as `user`.

@@ -114,6 +114,10 @@ custom_resource! {
         /// Where late and undecodable records go. Without it, an undecodable record pauses the job.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub dead_letter: Option<DeadLetter>,
+        /// What happens to late rows without `deadLetter`. The default is `Keep`, which writes them
+        /// to the topic `NAMESPACE.NAME.late`, on the brokers of the script's first Kafka sink.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub late_rows: Option<LateRows>,
         /// Any new value, such as a date, discards all state and source offsets once. Published
         /// output stays. Removing the field discards nothing.
         #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -155,6 +159,15 @@ pub enum DeliveryGuarantee {
     ExactlyOnce,
     /// Rows may repeat after a failure.
     AtLeastOnce,
+}
+
+/// What happens to a row that arrives after its window has closed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum LateRows {
+    /// It is counted, and written to a topic.
+    Keep,
+    /// It is only counted.
+    Drop,
 }
 
 /// The interval and the location of checkpoints.

@@ -101,6 +101,10 @@ pub struct ResolvedCommitLog {
     pub users_secret_name: Option<String>,
     /// Its first super user that can have a password.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub super_user: Option<String>,
+    /// The same, if the job has logged in as that user since before 0.7.0, and `spec.commitLog` has
+    /// only a name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub default_user: Option<String>,
     /// Whether it accepts client certificates.
     pub accepts_certificates: bool,

@@ -22,6 +22,8 @@ pub struct Config {
     pub shared_checkpoints: bool,
     /// The size of the state changes that request an early checkpoint.
     pub state_buffer_bytes: usize,
+    /// Whether late rows are only counted if the job has no dead-letter topic.
+    pub drops_late_rows: bool,
     /// The SQL that is accepted.
     pub mode: Mode,
     /// Whether sinks emit [`Effect::Rows`] instead of writing topics.
@@ -59,6 +61,7 @@ impl Config {
             incarnation,
             shared_checkpoints: false,
             state_buffer_bytes: STATE_BUFFER_BYTES.default as usize,
+            drops_late_rows: false,
             mode: Mode::Resource,
             capture_sinks: false,
             heartbeat_interval: Duration::from_millis(200),

@@ -99,6 +99,7 @@ pub async fn run(settings: MemberSettings) -> Result<()> {
     let config = Config {
         shared_checkpoints: settings.checkpoint_location.is_some(),
         state_buffer_bytes: settings.state_buffer_bytes,
+        drops_late_rows: settings.drop_late_rows,
         ..Config::new(
             settings.common.name.clone(),
             settings.job_name.clone(),

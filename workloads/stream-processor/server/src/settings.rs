@@ -51,6 +51,9 @@ pub struct MemberSettings {
     /// Age in milliseconds of the oldest unpublished input beyond which a freshness check fails
     #[arg(long, default_value_t = 60_000)]
     pub freshness_objective_ms: u64,
+    /// Whether late rows are only counted, instead of written to the topic JOB_NAME.late
+    #[arg(long, action = clap::ArgAction::Set, default_value_t = false)]
+    pub drop_late_rows: bool,
     /// Shared checkpoint storage as JSON, {"prefix": ..., "s3": ...}; without it, the members replicate checkpoints on their own volumes
     #[arg(long)]
     pub checkpoint_location: Option<String>,

@@ -38,6 +38,7 @@ const CODES: &[&str] = &[
     wire::stream_processor::INCOMPATIBLE_SQL,
     wire::stream_processor::MANY_RECORDS_LATE,
     wire::stream_processor::MANY_RECORDS_UNDECODABLE,
+    wire::stream_processor::SINK_NOT_COMPACTED,
     wire::stream_processor::OUTPUT_AHEAD,
     wire::stream_processor::WATERMARK_AHEAD,
 ];

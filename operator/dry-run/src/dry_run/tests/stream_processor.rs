@@ -1,5 +1,7 @@
 //! The operator's decisions for edits of a StreamProcessor, and for the CommitLog that it names.
 
+use std::collections::BTreeSet;
+
 use super::*;
 
 fn kind() -> &'static dyn AnyKind {
@@ -144,7 +146,9 @@ fn the_members_follow_the_commit_log_and_keep_its_settings_when_it_is_deleted() 
     for pod in state.observed.pods.values() {
         let volumes = json!(pod)["spec"]["volumes"].to_string();
         assert!(
-            volumes.contains("events-clg-tls") && volumes.contains(r#""key":"admin""#),
+            volumes.contains("events-clg-tls")
+                && volumes.contains("streamprocessor.a.events-clg-user")
+                && !volumes.contains(r#""key":"admin""#),
             "{volumes}"
         );
     }
@@ -156,4 +160,73 @@ fn the_members_follow_the_commit_log_and_keep_its_settings_when_it_is_deleted() 
         result.final_state.is_ready && result.actions.is_empty(),
         "{result:#?}"
     );
+}
+
+/// The entry of the CommitLog in `status.uses`, once the resource has settled.
+fn used_log(mut resource: Value, log: Value) -> Value {
+    resolve(&mut resource, Some(log));
+    settled(kind(), resource, InitialState::default()).0["uses"][0].take()
+}
+
+#[test]
+fn a_new_job_gets_only_the_rights_of_its_script() {
+    let mut resource = processor("SUM(n)", 1);
+    resource["spec"]["sql"] = json!(
+        "CREATE TABLE a (t TIMESTAMP(3), WATERMARK FOR t AS t) WITH ('connector' = 'kafka', 'topic' = 'in', 'format' = 'json');
+         CREATE TABLE b (t TIMESTAMP(3)) WITH ('connector' = 'kafka', 'topic' = 'out', 'format' = 'json');
+         INSERT INTO b SELECT t FROM a;"
+    );
+    let job = format!("{}.a", resource["metadata"]["namespace"].as_str().unwrap());
+    let progress = format!("{job}.progress");
+    let used = used_log(resource.clone(), json!({}));
+    assert_eq!(used["user"], "streamprocessor/a");
+    let names = |field: &str| {
+        serde_json::from_value::<BTreeSet<String>>(used["access"][field].clone()).unwrap()
+    };
+    assert_eq!(names("read"), ["in".into(), progress.clone()].into());
+    assert_eq!(
+        names("write"),
+        ["out".into(), format!("{job}.late"), progress].into()
+    );
+
+    let anonymous = json!({ "auth": { "anonymous": true }, "tls": { "clients": "Plaintext" } });
+    assert_eq!(used_log(resource, anonymous)["user"], Value::Null);
+}
+
+#[test]
+fn a_job_that_runs_as_the_super_user_keeps_it_until_its_spec_states_a_login() {
+    let log = json!({ "auth": { "usersSecretName": "users", "superUsers": ["User:admin"] } });
+    let mut resource = processor("SUM(n)", 1);
+    resource["status"]["commitLog"] = json!({
+        "name": "events", "found": true, "usersSecretName": "users", "defaultUser": "admin", "acceptsCertificates": false,
+    });
+    for (generate_user, expected) in [
+        (None, "admin"),
+        (Some(false), "admin"),
+        (None, "streamprocessor/a"),
+    ] {
+        resource["spec"]["commitLog"] = match generate_user {
+            Some(value) => json!({ "name": "events", "generateUser": value }),
+            None => json!({ "name": "events" }),
+        };
+        resolve(&mut resource, Some(log.clone()));
+        assert_eq!(used_log(resource.clone(), log.clone())["user"], expected);
+    }
+}
+
+#[test]
+fn only_a_running_script_may_read_debezium_events_without_a_key() {
+    let sql = "CREATE TABLE a (n INT) WITH ('connector' = 'kafka', 'topic' = 'a', 'format' = 'debezium-json');
+               CREATE TABLE b (n INT) WITH ('connector' = 'blackhole');
+               INSERT INTO b SELECT SUM(n) FROM a;";
+    let mut resource = processor("SUM(n)", 1);
+    resource["spec"]["sql"] = json!(sql);
+    let error = kind().validate(&resource, &env()).err().unwrap();
+    assert!(error.to_string().contains("needs PRIMARY KEY"), "{error}");
+
+    resource["status"]["accepted"] = json!({ "sql": sql, "reset": "" });
+    assert!(kind().validate(&resource, &env()).is_ok());
+    let declared = "'debezium-json', 'debezium-json.whole-rows-without-repeats' = 'true'";
+    resource["spec"]["sql"] = json!(sql.replace("'debezium-json'", declared));
+    assert!(kind().validate(&resource, &env()).is_ok());
 }

@@ -1,8 +1,9 @@
-//! `spec.commitLog.generateUser`: the rights that a script needs.
+//! The rights of a job's generated user: those that its script needs.
 
 use quorate_api::{ConditionType, StreamProcessor, TopicAccess, condition};
 use quorate_stream_sql::{KafkaTable, Plan, SinkConnector, SourceConnector};
 
+use super::{commit_log, late_rows};
 use crate::Owner;
 use crate::binding::generated_user;
 
@@ -14,12 +15,17 @@ pub(super) fn requested(
     brokers: &str,
 ) -> Option<TopicAccess> {
     let reference = resource.spec.commit_log.as_ref();
-    let reference = reference.filter(|it| it.generate_user == Some(true))?;
+    let reference =
+        reference.filter(|it| commit_log::generates_user(it, commit_log::resolved(resource)))?;
     let job = format!("{}.{}", owner.namespace(), owner.name());
     let mut access = plan.map_or_else(TopicAccess::default, |it| of_tables(it, &job, brokers));
     access
         .write
         .extend(resource.spec.dead_letter.iter().map(|it| it.topic.clone()));
+    let late_sink = plan.and_then(|it| late_rows::sink(&resource.spec, it));
+    if late_sink.is_some_and(|it| is_on_log(&it.table, brokers)) {
+        access.write.push(format!("{job}.late"));
+    }
     if !access.write.is_empty() {
         access.read.push(format!("{job}.progress"));
         access.write.push(format!("{job}.progress"));
@@ -40,12 +46,15 @@ pub(super) fn requested(
     Some(access.union(&earlier.unwrap_or_default()))
 }
 
+fn is_on_log(table: &KafkaTable, brokers: &str) -> bool {
+    table.bootstrap_servers.iter().all(|it| it == brokers)
+}
+
 fn of_tables(plan: &Plan, job: &str, brokers: &str) -> TopicAccess {
-    let is_on_log = |table: &KafkaTable| table.bootstrap_servers.iter().all(|it| it == brokers);
     let mut access = TopicAccess::default();
     for (_, source) in plan.sources() {
         if let SourceConnector::Kafka(kafka) = &source.connector
-            && is_on_log(&kafka.table)
+            && is_on_log(&kafka.table, brokers)
         {
             access.read.extend_from_slice(&kafka.table.topics);
             access.groups.extend(kafka.group_id.clone());
@@ -53,7 +62,7 @@ fn of_tables(plan: &Plan, job: &str, brokers: &str) -> TopicAccess {
     }
     for (_, sink) in plan.sinks() {
         if let SinkConnector::Kafka(kafka) = &sink.connector
-            && is_on_log(&kafka.table)
+            && is_on_log(&kafka.table, brokers)
         {
             access.write.extend_from_slice(&kafka.table.topics);
             let prefix = kafka.transactional_id_prefix.as_ref();

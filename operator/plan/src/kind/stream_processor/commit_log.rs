@@ -36,13 +36,40 @@ fn resolve(resource: &mut Value, log: Option<&Value>) {
         resolved.found = true;
         resolved.ca_secret_name = Erased::<CommitLogs>::new().tls_state(log).ca_secret();
         resolved.users_secret_name = auth["usersSecretName"].as_str().map(Into::into);
-        resolved.default_user = users.find(|user| is_secret_key(user)).map(Into::into);
+        resolved.super_user = users.find(|user| is_secret_key(user)).map(Into::into);
+        resolved.default_user = resolved
+            .super_user
+            .clone()
+            .filter(|_| keeps_super_user(resource));
         resolved.accepts_certificates = auth["clientCaSecretName"].is_string();
     } else if resource["status"]["commitLog"]["name"] == name {
         // A deleted CommitLog, or a cache that has not synced, must not restart members without TLS.
         return;
     }
     resource["status"]["commitLog"] = json!(resolved);
+}
+
+/// Whether the job logs in as the super user because that was the default when it was created. It
+/// keeps that user until its spec states a login: a move would pause it until the rights arrive.
+fn keeps_super_user(resource: &Value) -> bool {
+    let reference = &resource["spec"]["commitLog"];
+    let recorded = &resource["status"]["commitLog"];
+    let logins = ["user", "generateUser", "certificateSecretName"];
+    recorded["name"] == reference["name"]
+        && recorded["defaultUser"].is_string()
+        && logins.iter().all(|field| reference[field].is_null())
+}
+
+/// Whether the job asks the CommitLog for a user of its own.
+pub(super) fn generates_user(
+    reference: &CommitLogReference,
+    log: Option<&ResolvedCommitLog>,
+) -> bool {
+    reference.generate_user.unwrap_or(
+        reference.user.is_none()
+            && reference.certificate_secret_name.is_none()
+            && log.is_none_or(|it| it.default_user.is_none()),
+    )
 }
 
 fn is_secret_key(text: &str) -> bool {
@@ -106,7 +133,7 @@ pub(super) fn checked_login<'a>(
         "user",
         "cannot be combined with certificateSecretName",
     );
-    let generates_user = reference.generate_user == Some(true);
+    let generates_user = generates_user(reference, log);
     require(
         !generates_user || user.is_none() && !has_certificate,
         "generateUser",
@@ -116,8 +143,8 @@ pub(super) fn checked_login<'a>(
     if generates_user {
         require(
             log.users_secret_name.is_some() || !log.accepts_certificates,
-            "generateUser",
-            "needs a CommitLog with auth.usersSecretName",
+            "certificateSecretName",
+            "is required, because the CommitLog accepts only client certificates",
         );
         return None;
     }
@@ -142,7 +169,9 @@ pub(super) fn checked_login<'a>(
         );
         return None;
     };
-    let user = user.or(log.default_user.as_deref());
+    let user = user
+        .or(log.super_user.as_deref())
+        .or(log.default_user.as_deref());
     require(
         user.is_some(),
         "user",

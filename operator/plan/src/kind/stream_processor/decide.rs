@@ -51,10 +51,11 @@ pub(super) fn decide(
     decision
 }
 
-/// Whether the generated user has its rights. `None` without such a user, or without the CommitLog.
+/// Whether the generated user has its rights. `None` without such a user, without the CommitLog, or
+/// if its clients are anonymous.
 fn is_granted(desired: &Desired, observed: &Observed) -> Option<bool> {
     let pool = &desired.pools[0];
-    let upstream = pool.upstream.as_ref()?;
+    let upstream = pool.upstream.as_ref().filter(|it| it.used.user.is_some())?;
     let log = observed
         .dependencies
         .reader()

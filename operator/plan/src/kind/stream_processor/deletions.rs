@@ -1,7 +1,7 @@
 //! The edits of a StreamProcessor that discard state.
 
 use quorate_api::{StreamProcessor, StreamProcessorSpec};
-use quorate_stream_sql::{compare, compile};
+use quorate_stream_sql::{Mode, compare, compile, compile_accepted};
 
 use super::edit;
 use crate::Deletion;
@@ -33,7 +33,8 @@ fn of_script(
     ttl_seconds: Option<i64>,
     spec: &StreamProcessorSpec,
 ) -> Option<Vec<Deletion>> {
-    let (old, new) = (compile(sql).ok()?, compile(&spec.sql).ok()?);
+    let old = compile_accepted(sql, Mode::Resource).ok()?;
+    let new = compile(&spec.sql).ok()?;
     let edit = Some(compare(&old, &new)).filter(|it| it.is_compatible())?;
     let dropped = edit.dropped.iter();
     let mut effects = Vec::from_iter(dropped.map(|id| format!("the state of {id} is discarded")));

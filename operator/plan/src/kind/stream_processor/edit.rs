@@ -1,7 +1,7 @@
 //! What an edit of the spec does to the job's state.
 
 use quorate_api::stream_processor::{AcceptedJob, StreamProcessor, StreamProcessorSpec};
-use quorate_stream_sql::{compare, compile};
+use quorate_stream_sql::{Mode, compare, compile, compile_accepted};
 
 use crate::Invalid;
 
@@ -55,7 +55,7 @@ pub(super) fn check(
     if old.sql == spec.sql {
         return Ok(None);
     }
-    let old = compile(&old.sql).map_err(|error| {
+    let old = compile_accepted(&old.sql, Mode::Resource).map_err(|error| {
         refuse(
             "spec.sql",
             &format!("this version cannot plan the running script ({error})"),

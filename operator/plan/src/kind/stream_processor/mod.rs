@@ -10,6 +10,7 @@ mod deletions;
 mod edit;
 #[cfg(feature = "testing")]
 mod example;
+mod late_rows;
 mod monitoring;
 mod status;
 mod validate;
@@ -40,7 +41,7 @@ pub use validate::{ValidStreamProcessor, validate};
 const STARTUP_TIMEOUT_SECONDS: i32 = 600;
 
 /// The most severe first.
-const PROBLEMS: [Problem; 10] = [
+const PROBLEMS: [Problem; 11] = [
     problem(Reason::OUTPUT_AHEAD),
     problem(Reason::INCOMPATIBLE_SQL),
     problem(Reason::BAD_RECORD),
@@ -69,6 +70,10 @@ const PROBLEMS: [Problem; 10] = [
     },
     Problem {
         code: Reason::RETENTION_FAILING,
+        affects_readiness: false,
+    },
+    Problem {
+        code: Reason::SINK_NOT_COMPACTED,
         affects_readiness: false,
     },
 ];
@@ -127,7 +132,13 @@ impl StatefulKind for StreamProcessors {
     }
 
     fn deletions(old: &StreamProcessor, new: &StreamProcessor) -> Vec<crate::Deletion> {
-        deletions::of(old, &new.spec)
+        let mut found = deletions::of(old, &new.spec);
+        found.extend(late_rows::unverified_right(&old.spec, &new.spec));
+        found
+    }
+
+    fn convert_recorded_spec(spec: &mut Value) {
+        late_rows::convert_recorded_spec(spec);
     }
 
     fn pools(valid: &ValidStreamProcessor) -> Vec<Pool> {
@@ -146,7 +157,11 @@ impl StatefulKind for StreamProcessors {
             binary: Self::BINARY,
             ports: PORTS.to_vec(),
             is_zone_aware: false,
-            environment: Vec::new(),
+            environment: Vec::from_iter(
+                valid
+                    .drops_late_rows
+                    .then(|| ("QUORATE_DROP_LATE_ROWS", "true".into())),
+            ),
             secrets: Vec::new(),
             config,
             live_file: None,

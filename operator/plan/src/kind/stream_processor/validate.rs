@@ -2,8 +2,10 @@
 //! connections.
 
 use quorate_api::spec::{CommonFields, KindSpec};
-use quorate_api::stream_processor::{DeliveryGuarantee, StreamProcessor, StreamProcessorLimits};
-use quorate_stream_sql::{Plan, compile};
+use quorate_api::stream_processor::{
+    DeliveryGuarantee, LateRows, StreamProcessor, StreamProcessorLimits,
+};
+use quorate_stream_sql::{Mode, Plan, compile, compile_accepted};
 use quorate_wire::BackupLocation;
 use quorate_wire::DataSettings;
 use quorate_wire::stream_processor::{Guarantee, Job};
@@ -33,6 +35,7 @@ pub struct ValidStreamProcessor {
     pub(super) bindings: Bindings,
     pub(super) checkpoints: Option<(BackupLocation, StoreAccess)>,
     pub(super) freshness_objective_ms: i64,
+    pub(super) drops_late_rows: bool,
     pub(super) limits: Checked<StreamProcessorLimits>,
     /// The Secret with the password. `None` if clients are anonymous.
     pub(super) auth: Option<String>,
@@ -65,8 +68,6 @@ pub fn validate(
     };
     let mut common =
         CommonSpec::checked(NAMES, resource, raw, Some(&spec.storage), env, &mut errors);
-    // The host check is always on.
-    common.allowed_hosts.get_or_insert_default();
     common.backup = BackupPlan::checked(
         spec.backup.as_ref(),
         spec.restore_from.as_ref(),
@@ -109,6 +110,7 @@ pub fn validate(
         common,
         checkpoints,
         freshness_objective_ms: spec.freshness_objective_ms,
+        drops_late_rows: spec.late_rows == Some(LateRows::Drop),
         limits: Checked::new(spec.limits.clone()),
     };
     errors.into_result(valid)
@@ -117,7 +119,13 @@ pub fn validate(
 /// The plan of the script, and the description of its edit.
 fn checked_script(resource: &StreamProcessor) -> Result<(Option<Plan>, Option<String>), Invalid> {
     let sql = &resource.spec.sql;
-    let plan = (!sql.trim().is_empty()).then(|| compile(sql)).transpose();
+    let plan = if sql.trim().is_empty() {
+        Ok(None)
+    } else if edit::accepted(resource).is_some_and(|job| job.sql == *sql) {
+        compile_accepted(sql, Mode::Resource).map(Some)
+    } else {
+        compile(sql).map(Some)
+    };
     let plan = plan.map_err(|error| Invalid {
         field: "spec.sql".into(),
         message: error.to_string(),
@@ -161,8 +169,8 @@ fn required_memory(limits: &StreamProcessorLimits) -> u128 {
     (cache + 4 * buffer).div_ceil(MIB) * MIB + 128 * MIB
 }
 
-/// Late records are dropped without a dead-letter topic. The savepoint itself has the script, and
-/// members refuse one that cannot use its state.
+/// A dead-letter topic keeps the records that the job skips. The savepoint itself has the script,
+/// and members refuse one that cannot use its state.
 fn data_settings(spec: &quorate_api::StreamProcessorSpec) -> DataSettings {
     let topic = spec.dead_letter.as_ref().map(|it| it.topic.as_str());
     DataSettings::from([

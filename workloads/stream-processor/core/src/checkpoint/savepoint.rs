@@ -15,8 +15,12 @@ use crate::metadata::{Assignment, FEATURE_LEVEL, Metadata, STATE_KEY, Segment};
 
 /// The key of the metadata, by feature level from 1. A version refuses a key that it does not know,
 /// instead of ignoring a part of the state.
-const METADATA_KEYS: [&[u8]; FEATURE_LEVEL as usize] =
-    [b"checkpoint", b"checkpoint/2", b"checkpoint/3"];
+const METADATA_KEYS: [&[u8]; FEATURE_LEVEL as usize] = [
+    b"checkpoint",
+    b"checkpoint/2",
+    b"checkpoint/3",
+    b"checkpoint/4",
+];
 
 /// Receives the key and the value of a record.
 pub type Visit<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> io::Result<()>;

@@ -1,4 +1,4 @@
-//! The JSON records of the dead-letter topic.
+//! The JSON records of the dead-letter topic, and of the topic of late rows.
 
 use quorate_stream_processor_operators::formats::write_json_row;
 use quorate_stream_sql::{DataType, Field, Value};
@@ -27,6 +27,13 @@ impl BadRecord {
     pub const UNREADABLE: &str = "unreadable";
     /// The reason of a truncate event that cannot be applied. It is never skipped.
     pub const TRUNCATE: &str = "a TRUNCATE";
+    /// The reason of an event whose schema has lost a column. It is never skipped.
+    pub const DROPPED_COLUMN: &str = "missing a column";
+
+    /// Whether a dead letter may replace it.
+    pub fn can_be_skipped(&self) -> bool {
+        ![Self::TRUNCATE, Self::DROPPED_COLUMN].contains(&self.reason)
+    }
 
     /// Whether the job continues without it.
     pub fn is_skipped(&self) -> bool {

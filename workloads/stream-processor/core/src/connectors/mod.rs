@@ -31,7 +31,7 @@ pub use status::{ConnectorStatus, Halt};
 
 use dead_letter::{BadRecord, shorten};
 use registry::Registry;
-use sink::{RecordEncoder, Sinks};
+use sink::{RecordEncoder, Sinks, TopicKind};
 use source::{ReadBatch, Sources};
 
 const CHANGES_ADVICE: &str = "correct spec.sql. This is a change of a row, so skipping it with spec.deadLetter \
@@ -41,6 +41,9 @@ const LOST_CHANGES_ADVICE: &str = "the results lack these changes. Write the who
 const TRUNCATE_ADVICE: &str = "skipping it would leave the deleted rows in the results. Write the whole table to a \
                                new topic with one partition, and read that with a PRIMARY KEY and spec.reset into a \
                                new sink topic";
+const DROPPED_COLUMN_ADVICE: &str = "the database has renamed or dropped it, and reading it as NULL would change the \
+                                     results. Stop using it in spec.sql, or set the format's option \
+                                     'ignore-dropped-columns' to read it as NULL";
 
 /// Changes of one source. There may be none, if only an offset has advanced.
 pub struct SourceBatch {
@@ -57,6 +60,9 @@ pub struct Connectors {
     sinks: Sinks,
     nodes: Vec<NodeEntry>,
     dead_letter_target: Option<u32>,
+    /// Where late rows go without a dead-letter topic, once `keeps_late_rows` is set.
+    late_target: Option<u32>,
+    keeps_late_rows: bool,
     counters: ConnectorStatus,
     halt: Option<Halt>,
     may_truncate: bool,
@@ -97,9 +103,10 @@ impl Connectors {
                 let table = &sink.table;
                 let encoder =
                     RecordEncoder::new(table, config.default_registry.as_deref(), &mut registry);
+                let kind = TopicKind::of(sink);
                 entry.sink = Some((
                     encoder,
-                    sinks.add_target(&table.topics[0], &table.bootstrap_servers, Some(sink)),
+                    sinks.add_target(&table.topics[0], kind, &table.bootstrap_servers, Some(sink)),
                 ));
             }
             nodes.push(entry);
@@ -110,7 +117,18 @@ impl Connectors {
                 .into_iter()
                 .next()
                 .filter(|_| config.default_brokers.is_none());
-            sinks.add_target(topic, table.map_or(&[], |it| &it.bootstrap_servers), None)
+            let brokers = table.map_or(&[][..], |it| &it.bootstrap_servers);
+            sinks.add_target(topic, TopicKind::Append, brokers, None)
+        });
+        // It comes last and adds no writer, so members without it agree on all other targets.
+        let late_target = plan.late_row_sink().map(|sink| {
+            let topic = format!("{}.late", config.job);
+            sinks.add_target(
+                &topic,
+                TopicKind::Late,
+                &sink.table.bootstrap_servers,
+                Some(sink),
+            )
         });
         Self {
             sources: Sources::new(plan, &config, &reactor),
@@ -119,6 +137,8 @@ impl Connectors {
             sinks,
             nodes,
             dead_letter_target,
+            late_target,
+            keeps_late_rows: false,
             counters: ConnectorStatus::default(),
             halt: None,
             may_truncate: false,
@@ -212,6 +232,11 @@ impl Connectors {
         if !std::mem::replace(&mut self.may_truncate, true) {
             self.halt.take_if(|halt| halt.allows_checkpoints());
         }
+    }
+
+    /// Writes late rows to the topic `JOB.late` from now on, unless there is a dead-letter topic.
+    pub fn keep_late_rows(&mut self) {
+        self.keeps_late_rows = true;
     }
 
     /// Leaves the topics of these source nodes to [`Self::read_merged`].
@@ -333,7 +358,10 @@ impl Connectors {
             Some(_) => self.counters.undecodable_records += 1,
             None => self.counters.late_records += 1,
         }
-        if let Some(target) = self.dead_letter_target {
+        let late_target = self
+            .late_target
+            .filter(|_| self.keeps_late_rows && error.is_none());
+        if let Some(target) = self.dead_letter_target.or(late_target) {
             self.counters.skipped_rows += u64::from(error.is_some());
             self.write_dead_letter(
                 target,
@@ -374,6 +402,7 @@ impl Connectors {
             } = record;
             let advice = match *reason {
                 BadRecord::TRUNCATE => TRUNCATE_ADVICE,
+                BadRecord::DROPPED_COLUMN => DROPPED_COLUMN_ADVICE,
                 _ if !self.nodes[node].reads_changes => "set spec.deadLetter to skip such records",
                 BadRecord::UNREADABLE => LOST_CHANGES_ADVICE,
                 _ => CHANGES_ADVICE,

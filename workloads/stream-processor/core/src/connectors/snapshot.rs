@@ -1,5 +1,7 @@
 //! The connectors' part of a key group's checkpoint, in protobuf.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use prost::Message;
 
@@ -39,6 +41,10 @@ pub(super) struct PartitionSnapshot {
     /// do not know the field may drop it.
     #[prost(int64, optional, tag = "5")]
     pub watermark_offset: Option<i64>,
+    /// The first offset of each column in the schemas of Debezium's events. Members that do not
+    /// know the field may drop it, and the next event fills it again.
+    #[prost(btree_map = "string, int64", tag = "6")]
+    pub column_offsets: BTreeMap<String, i64>,
 }
 
 #[derive(Message)]

@@ -73,4 +73,6 @@ pub struct ConnectorStatus {
     pub oldest_unpublished_ms: Option<i64>,
     /// Failures of brokers and registries that have outlasted an ordinary failover.
     pub errors: Vec<String>,
+    /// The message about an upsert sink whose topic is not compacted.
+    pub uncompacted_sink: Option<String>,
 }

@@ -109,8 +109,8 @@ impl DropMonitor {
         let late = self.late.as_ref().map(|it| MemberProblem {
             code: MANY_RECORDS_LATE.into(),
             message: format!(
-                "{} were dropped as late. Increase the watermark's delay, or write the input in \
-                 the order of its times; spec.deadLetter keeps such records",
+                "{} were late, so the results lack them. Increase the watermark's delay, or write \
+                 the input in the order of its times",
                 it.figures
             ),
         });

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_stream_sql::{EditHistory, Plan, compare, compile_with};
+use quorate_stream_sql::{EditHistory, Plan, compare, compile_accepted};
 use quorate_wire::stream_processor::Job;
 
 use crate::config::Config;
@@ -105,7 +105,7 @@ fn check(
 ) -> Result<Accepted, String> {
     let compile = |sql: &str| match sql.trim() {
         "" => Ok(None),
-        _ => compile_with(sql, config.mode)
+        _ => compile_accepted(sql, config.mode)
             .map(Some)
             .map_err(|error| error.to_string()),
     };

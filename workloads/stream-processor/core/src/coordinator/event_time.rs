@@ -55,8 +55,7 @@ impl Coordinator {
         Some(MemberProblem {
             code: WATERMARK_AHEAD.into(),
             message: format!(
-                "{}, so the records after it can be dropped as late. Set \
-                 'scan.watermark.max-future' on the table, and run `quorate stream lower-watermark`",
+                "{}, so the records after it can be late. Run `quorate stream lower-watermark`",
                 describe(self.future_watermark(FAR_AHEAD_MS)?)
             ),
         })
@@ -76,8 +75,8 @@ impl Coordinator {
         Some(MemberProblem {
             code: ALL_INPUT_LATE.into(),
             message: format!(
-                "all recent rows of an input of {node} were late, and were dropped. {cause}. If the \
-                 watermark is wrong, run `quorate stream lower-watermark`"
+                "all recent rows of an input of {node} were late, so the results lack them. {cause}. \
+                 If the watermark is wrong, run `quorate stream lower-watermark`"
             ),
         })
     }

@@ -23,7 +23,7 @@ use crate::group_set::GroupSet;
 use crate::state::keys::CONNECTOR_SLOT;
 
 /// The highest feature level of this version.
-pub const FEATURE_LEVEL: u32 = 3;
+pub const FEATURE_LEVEL: u32 = 4;
 /// The level from which sink shards follow output partitions, rows are merged in time order,
 /// checkpoints hold paused work, and an epoch can span transactions.
 pub(crate) const ORDERED_OUTPUT_LEVEL: u32 = 2;
@@ -31,6 +31,8 @@ pub(crate) const ORDERED_OUTPUT_LEVEL: u32 = 2;
 pub(crate) const EDIT_HISTORY_LEVEL: u32 = 2;
 /// The level from which workers exchange and store truncates.
 pub(crate) const TRUNCATE_LEVEL: u32 = 3;
+/// The level from which workers exchange output for the topic of late rows.
+pub(crate) const LATE_TOPIC_LEVEL: u32 = 4;
 
 /// Everything that the coordinator has decided.
 #[derive(Clone, PartialEq, Message)]

@@ -4,11 +4,12 @@ use quorate_stream_sql::Mode;
 use quorate_wire::stream_processor::*;
 
 use crate::embedded::TestCluster;
-use crate::{Input, Request, RequestError, Response};
+use crate::{Config, Input, Request, RequestError, Response};
 
 /// In seconds, like all times here. The clock is in 2027.
 const YEAR_2036: i64 = 2_082_758_400;
 const EARLIEST: &str = "'scan.startup.mode' = 'earliest-offset'";
+const NO_LIMIT: &str = "'scan.watermark.max-future' = '36500 d'";
 const TUMBLE: &str = "TUMBLE(TABLE input, DESCRIPTOR(ts), INTERVAL '1' MINUTE)";
 const COPY: &str = "SELECT CONCAT_WS(' ', k, CAST(t AS STRING)) FROM input";
 
@@ -146,8 +147,9 @@ fn a_start_timestamp_applies_to_a_topic_that_is_created_later() {
 
 #[test]
 fn status_names_a_record_from_the_future_until_the_watermark_is_lowered() {
-    let mut test = start(3, EARLIEST, &count(TUMBLE));
+    let mut test = start(3, NO_LIMIT, &count(TUMBLE));
     send(&mut test, "a", &[10, YEAR_2036]);
+    test.edit(|job| job.sql = job.sql.replace(NO_LIMIT, EARLIEST));
     test.restart(1);
     test.checkpoint();
     let message = problem(&test, WATERMARK_AHEAD).unwrap();
@@ -238,7 +240,7 @@ fn no_window_is_emitted_twice_after_the_watermark_is_lowered() {
         ),
         (ranked, &[660]),
     ] {
-        let mut test = start(1, EARLIEST, &query);
+        let mut test = start(1, NO_LIMIT, &query);
         // The second future record closes a window of the first.
         let poison = [10, YEAR_2036, YEAR_2036 + 70];
         send(&mut test, "a", &poison);
@@ -257,7 +259,7 @@ fn no_window_is_emitted_twice_after_the_watermark_is_lowered() {
 #[test]
 fn lowering_keeps_the_windows_that_were_emitted_early_closed() {
     let daily = TUMBLE.replace("MINUTE", "DAY");
-    let mut test = start(1, EARLIEST, &count(&daily));
+    let mut test = start(1, NO_LIMIT, &count(&daily));
     let now = test.now.unix_ms / 1000;
     let midnight = now - now % 86_400 + 86_400;
     send(&mut test, "a", &[now, YEAR_2036]);
@@ -271,7 +273,7 @@ fn lowering_keeps_the_windows_that_were_emitted_early_closed() {
 #[test]
 fn an_accepted_lowering_survives_failures_and_moves() {
     for (kills, checkpoints) in [(true, 0), (true, 1), (false, 0), (false, 1)] {
-        let mut test = start(2, EARLIEST, &count(TUMBLE));
+        let mut test = start(2, NO_LIMIT, &count(TUMBLE));
         let keys = Vec::from_iter((10..40).map(|key| key.to_string()));
         for time in [YEAR_2036, YEAR_2036 + 60] {
             keys.iter().for_each(|key| append(&mut test, key, time));
@@ -302,17 +304,63 @@ fn an_accepted_lowering_survives_failures_and_moves() {
 
 #[test]
 fn max_future_makes_a_record_undecodable() {
-    let mut test = start(1, "'scan.watermark.max-future' = '1 h'", &count(TUMBLE));
-    send(&mut test, "a", &[10, YEAR_2036, 20, 70]);
-    assert!(
-        problem(&test, BAD_RECORD)
-            .unwrap()
-            .contains("offset 1 is undecodable")
-    );
-    test.edit(|job| job.dead_letter_topic = Some("dead".into()));
-    test.checkpoint();
-    assert_eq!(lines(&test, "out"), ["a 60 2"]);
-    assert!(matches!(&lines(&test, "dead")[..], [one] if one.contains("max-future")));
+    for (options, hours) in [("'scan.watermark.max-future' = '1 h'", 2), (EARLIEST, 25)] {
+        let mut test = start(1, options, &count(TUMBLE));
+        let future = test.now.unix_ms / 1000 + hours * 3600;
+        send(&mut test, "a", &[10, future, 20, 70]);
+        let message = problem(&test, BAD_RECORD).unwrap();
+        assert!(message.contains("offset 1 is undecodable"), "{message}");
+        test.edit(|job| job.dead_letter_topic = Some("dead".into()));
+        test.checkpoint();
+        assert_eq!(lines(&test, "out"), ["a 60 2"]);
+        assert!(matches!(&lines(&test, "dead")[..], [one] if one.contains("max-future")));
+    }
+}
+
+/// A job with one row in the minute that has closed.
+fn with_closed_window(initial_level: u32, drops_late_rows: bool) -> TestCluster {
+    let config = Config {
+        initial_level,
+        drops_late_rows,
+        ..Config::new(String::new(), "shop.totals".into(), 1)
+    };
+    let insert = format!("INSERT INTO output {}", count(TUMBLE));
+    let mut test = TestCluster::with_config(job(3, EARLIEST, &insert), config);
+    test.kafka.create_topic("in", 1);
+    send(&mut test, "a", &[10, 70]);
+    test
+}
+
+#[test]
+fn a_late_row_is_kept_once_through_a_kill() {
+    for kill_after_ms in [0, 500, 1000, 1500] {
+        let mut test = with_closed_window(4, false);
+        assert_eq!(test.kafka.cleanup_policy("shop.totals.late"), None);
+        append(&mut test, "a", 20);
+        test.run_for(kill_after_ms);
+        test.restart(1);
+        test.checkpoint();
+        assert_eq!(lines(&test, "out"), ["a 60 1"]);
+        let kept = lines(&test, "shop.totals.late");
+        assert!(
+            matches!(&kept[..], [one] if one.contains(r#""reason":"late""#) && one.contains(r#""k":"a""#)),
+            "{kept:?}"
+        );
+    }
+}
+
+#[test]
+fn late_rows_are_kept_from_feature_level_4_unless_the_job_drops_them() {
+    for (drops, kept) in [(false, 1), (true, 0)] {
+        let mut test = with_closed_window(3, drops);
+        send(&mut test, "early", &[20]);
+        test.cluster.set_feature_level(4);
+        test.run_until(|it| it.cluster.metadata().assignment.level == 4);
+        send(&mut test, "late", &[20]);
+        assert_eq!(test.cluster.status().late_records, 2);
+        assert_eq!(lines(&test, "shop.totals.late").len(), kept);
+        assert_eq!(test.cluster.status().attempt, 1);
+    }
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Scripted tests of the runtime. The simulator covers random faults.
 
+mod changed_columns;
 mod edits;
 mod event_time;
 mod fan_out;
@@ -8,3 +9,4 @@ mod order;
 mod properties;
 mod size;
 mod truncate;
+mod upsert_topics;

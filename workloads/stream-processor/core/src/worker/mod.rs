@@ -14,7 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use prost::Message;
 use quorate_store::{StateError, StateStore};
-use quorate_stream_sql::{Plan, compile_with};
+use quorate_stream_sql::{Plan, compile_accepted};
 
 use self::checkpoints::Checkpoints;
 use self::local_state::LocalState;
@@ -226,7 +226,7 @@ impl Worker {
         let metadata = Arc::clone(&self.metadata);
         if old.job != metadata.job || old.edit_history != metadata.edit_history {
             let sql = metadata.parse_job().sql;
-            (self.plan, self.plan_error) = match compile_with(&sql, self.config.mode) {
+            (self.plan, self.plan_error) = match compile_accepted(&sql, self.config.mode) {
                 _ if sql.trim().is_empty() => (None, None),
                 Ok(plan) => (
                     Some(Arc::new(metadata.parse_edit_history().apply(&plan))),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_wire::RecoveryProgress;
 use quorate_wire::stream_processor::{
-    CHECKPOINT_FAILED, CONNECTOR_FAILED, INCOMPATIBLE_SQL, JobStatus,
+    CHECKPOINT_FAILED, CONNECTOR_FAILED, INCOMPATIBLE_SQL, JobStatus, SINK_NOT_COMPACTED,
 };
 
 use super::Worker;
@@ -259,6 +259,9 @@ impl Worker {
         }
         if let Some(error) = connectors.errors.first() {
             add(CONNECTOR_FAILED, error.clone(), false);
+        }
+        if let Some(message) = &connectors.uncompacted_sink {
+            add(SINK_NOT_COMPACTED, message.clone(), false);
         }
         if let Some(peer) = execution.and_then(Execution::unreachable_peer) {
             problems.push(Problem {

@@ -13,7 +13,8 @@ use serde::Deserialize;
 use serde_json::Value as Json;
 use serde_json::value::RawValue;
 
-use super::time_unit::TimeUnit;
+use super::debezium::SchemaColumns;
+use super::time_unit::{TimeUnit, infinity};
 use super::{integer, json, utf8};
 
 /// A table's schema changes rarely, but its partitions may stand at different versions.
@@ -21,9 +22,6 @@ const CACHED_SCHEMAS: usize = 8;
 /// PostgreSQL's `numeric(p, s)` has at most 1,000 digits, which take 416 bytes.
 const MAX_DECIMAL_BYTES: usize = 512;
 const MAX_SCALE: u16 = 1000;
-/// Debezium writes PostgreSQL's `infinity` and `-infinity` as numbers of at least this magnitude.
-const INFINITE_DAYS: u64 = 2_000_000_000;
-const INFINITE_TIME: u64 = 9_223_372_036_825_200_000;
 
 /// How a value is encoded. A struct, an array or a map is `Plain` if all its parts are.
 #[derive(Debug)]
@@ -146,22 +144,9 @@ fn decimal(base64: &str, scale: i64, to: &DataType) -> Option<Value> {
     json::scalar(&number.to_plain_string(), to)
 }
 
-/// The first or the last timestamp, which compares as an infinite one does.
-fn infinity(is_negative: bool) -> i64 {
-    if is_negative {
-        TIMESTAMPS.start
-    } else {
-        TIMESTAMPS.end - 1
-    }
-}
-
-fn time(number: i64, unit: TimeUnit, to: &DataType) -> Option<Value> {
-    let infinite = match unit {
-        TimeUnit::Days => INFINITE_DAYS,
-        _ => INFINITE_TIME,
-    };
+pub(super) fn time(number: i64, unit: TimeUnit, to: &DataType) -> Option<Value> {
     let micros = match unit {
-        _ if number.unsigned_abs() >= infinite => infinity(number < 0),
+        _ if let Some(micros) = unit.infinite_timestamp(number) => micros,
         TimeUnit::Days => number.checked_mul(DAY)?,
         TimeUnit::Millis => number.checked_mul(1000)?,
         TimeUnit::Micros => number,
@@ -176,9 +161,32 @@ fn time(number: i64, unit: TimeUnit, to: &DataType) -> Option<Value> {
     integer(value, to).filter(|_| is_valid)
 }
 
+/// What a record's schema says about its payload.
+pub(super) struct ConnectSchema {
+    pub declared: ConnectType,
+    /// The fields of `after`, if the schema lists them.
+    pub columns: Option<SchemaColumns>,
+}
+
+impl ConnectSchema {
+    fn parse(text: &str) -> Result<Self, String> {
+        let schema: Json = serde_json::from_str(text).map_err(|error| error.to_string())?;
+        let mut fields = schema["fields"].as_array().into_iter().flatten();
+        let after = fields.find(|it| it["field"] == "after");
+        let columns = after.and_then(|it| it["fields"].as_array()).map(|fields| {
+            let names = fields.iter().filter_map(|it| it["field"].as_str());
+            names.map(String::from).collect()
+        });
+        Ok(Self {
+            declared: ConnectType::of(&schema)?,
+            columns,
+        })
+    }
+}
+
 /// Separates records into their schema and their payload, and caches the latest schemas.
 #[derive(Default)]
-pub(super) struct ConnectSchemas(VecDeque<(String, ConnectType)>);
+pub(super) struct ConnectSchemas(VecDeque<(String, ConnectSchema)>);
 
 impl ConnectSchemas {
     /// Whether a record starts as the converter's do.
@@ -187,11 +195,11 @@ impl ConnectSchemas {
         object.is_some_and(|it| it.trim_ascii_start().starts_with(br#""schema""#))
     }
 
-    /// The payload and its type. `None` if the record has no payload.
+    /// The payload and its schema. `None` if the record has no payload.
     pub fn unwrap<'a>(
         &mut self,
         record: &'a [u8],
-    ) -> Result<Option<(&'a [u8], &ConnectType)>, String> {
+    ) -> Result<Option<(&'a [u8], &ConnectSchema)>, String> {
         #[derive(Deserialize)]
         struct Wrapped<'a> {
             #[serde(borrow)]
@@ -213,12 +221,11 @@ impl ConnectSchemas {
         let schema = schema.map_or("null", RawValue::get);
         let known = self.0.iter().position(|(known, _)| known == schema);
         if known.is_none() {
-            let parsed = serde_json::from_str(schema).map_err(|error| error.to_string())?;
-            let declared = ConnectType::of(&parsed)?;
+            let parsed = ConnectSchema::parse(schema)?;
             self.0.truncate(CACHED_SCHEMAS - 1);
-            self.0.push_front((schema.to_owned(), declared));
+            self.0.push_front((schema.to_owned(), parsed));
         }
-        let (_, declared) = &self.0[known.unwrap_or(0)];
-        Ok(Some((payload.get().as_bytes(), declared)))
+        let (_, schema) = &self.0[known.unwrap_or(0)];
+        Ok(Some((payload.get().as_bytes(), schema)))
     }
 }

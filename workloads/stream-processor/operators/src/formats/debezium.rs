@@ -1,16 +1,21 @@
 //! Debezium's change events, in JSON or Avro. An event is read and written as a row of its own.
 
+use std::sync::Arc;
+
 use quorate_stream_sql::{
     DataType, Debezium, Encoding, Field, Format, KafkaTable, Metadata, Row, Value,
 };
 
 use super::connect_schema::{ConnectSchemas, ConnectType};
 use super::placeholders::{Column, Placeholders};
-use super::{Decoder, Encoder, FormatError, SchemaRequest, Schemas, check_null};
+use super::{Decoder, Encoder, FormatError, SchemaRequest, Schemas, check_null, unframe};
 use crate::change::{Change, ChangeKind};
 
 /// PostgreSQL keeps a value of this size in its row, because a pointer to it would save nothing.
 const MAX_INLINE_BYTES: usize = 20;
+
+/// The columns that an event's schema has. Events of one schema share the allocation.
+pub type SchemaColumns = Arc<[String]>;
 
 fn event_fields(row: &[Field]) -> Vec<Field> {
     let row = DataType::Row(row.into());
@@ -67,6 +72,9 @@ pub struct EventDecoder {
     options: Debezium,
     placeholders: Placeholders,
     connect_schemas: ConnectSchemas,
+    /// Those of the last event, and those of the last Avro schema with its ID.
+    schema_columns: Option<SchemaColumns>,
+    avro_columns: Option<(u32, Option<SchemaColumns>)>,
     /// The columns for the fields after `source`, and for those within it.
     envelope_columns: Vec<usize>,
     origin_columns: Vec<usize>,
@@ -129,6 +137,8 @@ impl EventDecoder {
         Some(Self {
             decoder: Decoder::new(&encoding, default_registry),
             connect_schemas: ConnectSchemas::default(),
+            schema_columns: None,
+            avro_columns: None,
             properties: (!columns.is_empty()).then(|| (columns, Decoder::new(&origin, None))),
             value: table.value.clone(),
             options,
@@ -190,6 +200,22 @@ impl EventDecoder {
         Ok(ignored)
     }
 
+    /// The columns in the schema of the event that was just decoded. `None` if it has no schema.
+    pub fn take_schema_columns(&mut self) -> Option<SchemaColumns> {
+        self.schema_columns.take()
+    }
+
+    /// The columns in the schema of an Avro event that was just decoded.
+    fn avro_columns(&mut self, event: &[u8]) -> Option<SchemaColumns> {
+        let (id, _) = unframe(event)?;
+        self.avro_columns.take_if(|(known, _)| *known != id);
+        let (_, columns) = self.avro_columns.get_or_insert_with(|| {
+            let names = self.decoder.readers[&Some(id)].provided_fields("after");
+            (id, names.map(|it| it.cloned().collect()))
+        });
+        columns.clone()
+    }
+
     /// Reads the fields of the event, and sets the columns of `base` that hold all of `source`.
     fn read(
         &mut self,
@@ -207,7 +233,10 @@ impl EventDecoder {
             let message = "the event has no `payload`; remove 'debezium-json.schema-include'";
             return Err(message.to_owned().into());
         }
-        let (payload, declared) = wrapped.unwrap_or((bytes, &ConnectType::Plain));
+        let (payload, declared) = wrapped
+            .map_or((bytes, &ConnectType::Plain), |(payload, schema)| {
+                (payload, &schema.declared)
+            });
         let decoded = self.decoder.decode_as(declared, payload, event, schemas);
         let ignored = decoded.map_err(|error| match error {
             FormatError::Invalid(error)
@@ -221,6 +250,11 @@ impl EventDecoder {
             }
             other => other,
         })?;
+        self.schema_columns = match wrapped {
+            Some((_, schema)) => schema.columns.clone(),
+            None if is_json => None,
+            None => self.avro_columns(bytes),
+        };
         if let Some((columns, decoder)) = &mut self.properties {
             let mut map = [Value::Null];
             decoder.decode(payload, &mut map, schemas)?;

@@ -329,7 +329,7 @@ fn records_equal_flinks() {
         let sql = format!(
             "CREATE TABLE t ({columns}) WITH ('connector' = 'kafka', 'topic' = 't', {options}); INSERT INTO t SELECT * FROM t"
         );
-        let plan = quorate_stream_sql::compile(&sql).unwrap();
+        let plan = quorate_stream_sql::compile_with(&sql, quorate_stream_sql::Mode::Test).unwrap();
         let table = plan.kafka_tables()[0];
         let encoding = match table.debezium {
             Some(_) => debezium::event_encoding(&table.value),

@@ -1,5 +1,20 @@
 //! The units of dates and times that are written as numbers.
 
+use quorate_stream_sql::time::TIMESTAMPS;
+
+/// Debezium writes PostgreSQL's `infinity` and `-infinity` as numbers of at least this magnitude.
+const INFINITE_DAYS: u64 = 2_000_000_000;
+const INFINITE_TIME: u64 = 9_223_372_036_825_200_000;
+
+/// The first or the last timestamp, which compares as an infinite one does.
+pub(super) fn infinity(is_negative: bool) -> i64 {
+    if is_negative {
+        TIMESTAMPS.start
+    } else {
+        TIMESTAMPS.end - 1
+    }
+}
+
 #[derive(Clone, Copy, Debug)]
 pub(super) enum TimeUnit {
     Days,
@@ -9,6 +24,22 @@ pub(super) enum TimeUnit {
 }
 
 impl TimeUnit {
+    /// The timestamp in microseconds, if Debezium writes an infinite date or time as this number.
+    pub fn infinite_timestamp(self, number: i64) -> Option<i64> {
+        let is_negative = match (self, number) {
+            // Up to Debezium 3.6, these overflowed or were scaled. Snapshots have other dates.
+            (Self::Days, -2_147_472_692 | -622_191_234) | (Self::Millis, 9_223_372_036_825_200) => {
+                false
+            }
+            (Self::Days, -2_147_472_691 | -625_821_272)
+            | (Self::Millis, -9_223_372_036_832_400) => true,
+            (Self::Days, _) if number.unsigned_abs() >= INFINITE_DAYS => number < 0,
+            _ if number.unsigned_abs() >= INFINITE_TIME => number < 0,
+            _ => return None,
+        };
+        Some(infinity(is_negative))
+    }
+
     /// The unit of an Avro logical type, such as `timestamp-micros`.
     pub fn of_logical_type(name: &str) -> Option<Self> {
         Some(match name.rsplit('-').next()? {

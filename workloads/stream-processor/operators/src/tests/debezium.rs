@@ -13,8 +13,10 @@ const BASE64: &str = "X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ==";
 const UUID: &str = "b68a35a7-17ad-35b3-af2a-ae46edb4545a";
 const LONG: &str = "a text that is stored out of line";
 const KEY: &str = ", PRIMARY KEY (id) NOT ENFORCED";
-const JSON: &str = "'format' = 'debezium-json'";
-const AVRO: &str = "'format' = 'debezium-avro-confluent'";
+const JSON: &str =
+    "'format' = 'debezium-json', 'debezium-json.whole-rows-without-repeats' = 'true'";
+const AVRO: &str = "'format' = 'debezium-avro-confluent', \
+                    'debezium-avro-confluent.whole-rows-without-repeats' = 'true'";
 
 fn job(data_type: &str, key: &str, options: &str, query: &str) -> Job {
     Job::of_script(&format!(
@@ -314,6 +316,12 @@ fn values_are_decoded_by_their_declared_types() {
         (time("MicroTimestamp"), json!(i64::MAX), "TIMESTAMP(6)", Some("9999-12-31 23:59:59.999999")),
         (time("ZonedTimestamp"), json!("-infinity"), "TIMESTAMP_LTZ(3)", Some("0000-01-01 00:00:00.000")),
         (time("Date"), json!(2_146_033_000), "DATE", Some("9999-12-31")),
+        (time("Date"), json!(-2_147_472_692), "DATE", Some("9999-12-31")),
+        (time("Date"), json!(-2_147_472_691), "DATE", Some("0000-01-01")),
+        (time("Date"), json!(-622_191_234), "DATE", Some("9999-12-31")),
+        (time("Date"), json!(-625_821_272), "DATE", Some("0000-01-01")),
+        (time("Timestamp"), json!(9_223_372_036_825_200_i64), "TIMESTAMP(3)", Some("9999-12-31 23:59:59.999")),
+        (time("Timestamp"), json!(-9_223_372_036_832_400_i64), "TIMESTAMP(3)", Some("0000-01-01 00:00:00.000")),
         (time("NanoTimestamp"), json!(1500), "TIMESTAMP(6)", Some("1970-01-01 00:00:00.000001")),
         (time("ZonedTimestamp"), json!("2026-01-31T12:34:56.000001Z"), "TIMESTAMP_LTZ(6)", Some("2026-01-31 12:34:56.000001")),
     ];
@@ -332,4 +340,31 @@ fn the_error_for_an_event_without_a_schema_names_the_connectors_setting() {
     let mut job = job("DECIMAL(10, 2)", KEY, JSON, "SELECT * FROM t");
     let error = send(&mut job, create(row(1, "AIk="))).unwrap_err();
     assert!(error.contains("schemas.enable=true"), "{error}");
+}
+
+#[test]
+fn an_avro_event_has_the_columns_of_its_schema_and_may_have_an_infinite_date() {
+    let date = json!({ "type": "int", "connect.name": "io.debezium.time.Date" });
+    let fields = json!([{ "name": "id", "type": "int" }, { "name": "body", "type": date }]);
+    let after = json!(["null", { "type": "record", "name": "Value", "fields": fields }]);
+    let fields = json!([{ "name": "after", "type": after }, { "name": "op", "type": "string" }]);
+    let schema = json!({ "type": "record", "name": "Envelope", "fields": fields });
+    let mut schemas = Schemas::default();
+    let request = SchemaRequest::Fetch {
+        registry: "r".into(),
+        id: 7,
+    };
+    let result = Ok(Resolved::Schema(schema.to_string(), Default::default()));
+    schemas.insert(SchemaResponse { request, result }).unwrap();
+    // The schema's ID, the second branch, the ID 1, the date -2147472692, and the operation.
+    let event = b"\0\0\0\0\x07\x02\x02\xe7\xd4\xfe\xff\x0f\x02c";
+
+    let mut job = job("DATE", KEY, AVRO, "SELECT CAST(body AS STRING) FROM t");
+    let mut decoder = EventDecoder::new(job.plan().kafka_tables()[0], Some("r")).unwrap();
+    let mut changes = Vec::new();
+    let decoded = decoder.decode(event, vec![Value::Null; 3], &schemas, &mut changes);
+    assert_eq!(decoded, Ok(None));
+    assert_eq!(*decoder.take_schema_columns().unwrap(), ["id", "body"]);
+    job.send_change(changes.remove(0));
+    assert_eq!(job.changes(), "+I 9999-12-31");
 }

@@ -1,5 +1,6 @@
 //! Sinks: records are grouped by shard, sent to the shard's key group, and published from there.
 
+mod compaction;
 mod encoder;
 mod merge;
 mod outbox;
@@ -7,6 +8,7 @@ mod progress;
 mod publish;
 mod records;
 mod target;
+mod topic;
 mod writer;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,10 +21,12 @@ use quorate_stream_sql::KafkaSink;
 pub(super) use encoder::RecordEncoder;
 pub(crate) use merge::OutputMerge;
 pub use progress::SINK_SHARDS;
+pub(super) use topic::TopicKind;
 
 use super::config::ConnectorConfig;
 use super::snapshot::{Destination, OutboxSnapshot, SinkSnapshot, StoredChunk};
 use super::status::{ConnectorStatus, Halt};
+use compaction::CompactionCheck;
 use outbox::{OPEN, Outbox};
 use target::Target;
 use writer::Writer;
@@ -39,6 +43,8 @@ pub(super) struct Sinks {
     targets: Vec<Target>,
     /// For each target, the first with the same topic and writer. They share ordered chunks.
     first_of_topic: Vec<u32>,
+    /// One for each upsert topic. The owner of shard 0 runs them.
+    compaction_checks: Vec<CompactionCheck>,
     /// The size at which a transaction ends, once the feature level has ordered output.
     transaction_bytes: Option<usize>,
     /// Chunks under construction, by target and shard. Each starts with those two numbers. With
@@ -62,6 +68,7 @@ impl Sinks {
             reactor: reactor.clone(),
             targets: Vec::new(),
             first_of_topic: Vec::new(),
+            compaction_checks: Vec::new(),
             transaction_bytes: None,
             open: BTreeMap::new(),
             closed: Vec::new(),
@@ -73,8 +80,14 @@ impl Sinks {
         }
     }
 
-    /// Registers the topic of a sink, or that of dead letters, and returns its number.
-    pub fn add_target(&mut self, topic: &str, brokers: &[String], sink: Option<&KafkaSink>) -> u32 {
+    /// Registers a topic, and returns its number. It shares the transactions of `sink`, if any.
+    pub fn add_target(
+        &mut self,
+        topic: &str,
+        kind: TopicKind,
+        brokers: &[String],
+        sink: Option<&KafkaSink>,
+    ) -> u32 {
         let destination = Destination {
             job: self.config.job.clone(),
             generation: self.config.generation.clone(),
@@ -90,16 +103,22 @@ impl Sinks {
             .iter()
             .position(|it| it.destination == destination);
         let writer = known.unwrap_or(self.writers.len());
-        let is_fixed = sink.is_some_and(|it| it.is_fixed);
+        let is_fixed = kind != TopicKind::Late && sink.is_some_and(|it| it.is_fixed);
         let same = self
             .targets
             .iter()
             .position(|it| it.topic == topic && it.writer == writer && it.is_fixed == is_fixed);
         self.first_of_topic
             .push(same.unwrap_or(self.targets.len()) as u32);
-        self.targets.push(Target::new(topic, writer, is_fixed));
+        self.targets
+            .push(Target::new(topic, kind, writer, is_fixed));
         if known.is_none() {
             self.writers.push(self.writer(destination));
+        }
+        if kind == TopicKind::Upsert {
+            let client = self.writers[writer].client.clone();
+            self.compaction_checks
+                .push(CompactionCheck::new(client, topic));
         }
         self.targets.len() as u32 - 1
     }
@@ -294,6 +313,9 @@ impl Sinks {
 
     pub fn poll(&mut self, now: i64) -> Result<(), Halt> {
         self.poll_targets(now);
+        for check in &mut self.compaction_checks {
+            check.poll(self.shards.contains(&0), now);
+        }
         for writer in &mut self.retired {
             let is_own = (&writer.destination.job, &writer.destination.generation)
                 == (&self.config.job, &self.config.generation);
@@ -364,6 +386,10 @@ impl Sinks {
             .filter_map(|it| Some(it.chunks.front()?.accepted_ms))
             .chain(self.targets.iter().filter_map(|it| it.waits_since_ms))
             .min();
+        status.uncompacted_sink = self
+            .compaction_checks
+            .iter()
+            .find_map(CompactionCheck::problem);
         let now = self.reactor.now();
         let errors = self
             .all_writers()

@@ -6,6 +6,7 @@
 use quorate_kafka::partition_for;
 use quorate_kafka_client::{Client, Error, ProducerRecord, RetryTask};
 
+use super::topic::{TopicKind, partition_count};
 use super::{SINK_SHARDS, records};
 use crate::connectors::config::stable_hash;
 use crate::planted::planted;
@@ -15,6 +16,7 @@ const MAX_AGE_MS: i64 = 60_000;
 
 pub(super) struct Target {
     pub topic: String,
+    kind: TopicKind,
     /// The index of its writer.
     pub writer: usize,
     /// Whether only partition 0 is used.
@@ -36,9 +38,10 @@ pub(super) struct Target {
 }
 
 impl Target {
-    pub fn new(topic: &str, writer: usize, is_fixed: bool) -> Self {
+    pub fn new(topic: &str, kind: TopicKind, writer: usize, is_fixed: bool) -> Self {
         Self {
             topic: topic.into(),
+            kind,
             writer,
             is_fixed,
             partitions: 0,
@@ -95,10 +98,8 @@ impl Target {
             if !is_stale && self.unpartitioned.is_empty() {
                 return None;
             }
-            let (own, topic) = (client.clone(), self.topic.clone());
-            self.lookup.start(client.reactor(), async move {
-                Ok(own.topic(&topic, true).await?.partitions.len() as u32)
-            });
+            let lookup = partition_count(client.clone(), self.topic.clone(), self.kind);
+            self.lookup.start(client.reactor(), lookup);
         }
     }
 

@@ -74,11 +74,11 @@ impl ReadBatch {
                 .as_ref()
                 .expect("a watermark has an event time");
             let next = time(expression)?;
-            if let Some(limit) = source.max_future_ms
+            if let Some(limit) = source.future_limit_ms()
                 && next.max(time(event_time)?) > Some(self.now + limit)
             {
                 return Err("its time is further ahead of the clock than \
-                            'scan.watermark.max-future' allows"
+                            'scan.watermark.max-future' allows, which is a day by default"
                     .into());
             }
             if change.is_deletion() {
@@ -99,7 +99,7 @@ impl ReadBatch {
 
     /// Adds a bad record, and returns whether the source moves past it.
     pub fn reject(&mut self, mut record: BadRecord) -> bool {
-        record.blocks &= !self.has_dead_letters || record.reason == BadRecord::TRUNCATE;
+        record.blocks &= !self.has_dead_letters || !record.can_be_skipped();
         let skips = !record.blocks;
         self.room = if skips { self.room - 1 } else { 0 };
         self.bad_records.push(record);

@@ -90,7 +90,7 @@ impl Reader for DatagenReader {
             next: self.next as i64,
             stop: i64::MAX,
             watermark: self.watermark,
-            watermark_offset: None,
+            ..PartitionSnapshot::default()
         };
         (group == self.group).then(|| TopicSnapshot {
             partitions: vec![partition],

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate_kafka::{Record, record_headers};
-use quorate_stream_processor_operators::formats::debezium::EventDecoder;
+use quorate_stream_processor_operators::formats::debezium::{EventDecoder, SchemaColumns};
 use quorate_stream_processor_operators::formats::{Decoder, FormatError, Schemas};
 use quorate_stream_processor_operators::{Change, ChangeKind};
 use quorate_stream_sql::{Format, KafkaTable, Metadata, Value};
@@ -65,6 +65,11 @@ impl RecordDecoder {
     /// The error for a decoded record whose event time is unusable.
     pub fn invalid_time(&self, error: String) -> DecodeError {
         DecodeError::of(&self.table.value.format, error.into())
+    }
+
+    /// The columns in the schema of the Debezium event that was just decoded.
+    pub fn take_schema_columns(&mut self) -> Option<SchemaColumns> {
+        self.events.as_mut()?.take_schema_columns()
     }
 
     /// Appends the record's changes, which are void after an error. Returns the error of a field

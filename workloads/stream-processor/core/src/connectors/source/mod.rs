@@ -7,6 +7,7 @@ mod decoder;
 mod merge;
 mod read_ahead;
 mod reader;
+mod seen_columns;
 mod topic;
 
 use std::cmp::Ordering;

@@ -17,6 +17,7 @@ use super::commits::GroupCommits;
 use super::decoder::RecordDecoder;
 use super::read_ahead::{Cursor, ReadAhead};
 use super::reader::{MergedReader, PartitionTime, Reader};
+use super::seen_columns::{self, SeenColumns};
 use crate::connectors::config::{ConnectorConfig, stable_hash};
 use crate::connectors::registry::Registry;
 use crate::connectors::snapshot::{PartitionSnapshot, TopicSnapshot};
@@ -32,6 +33,7 @@ pub(super) struct TopicReader {
     client: Client,
     consumer: Consumer,
     decoder: RecordDecoder,
+    required_columns: Vec<String>,
     awaited_schema: Option<SchemaRequest>,
     groups: BTreeSet<u32>,
     /// The key groups to which the startup mode still applies. A partition that appears in any
@@ -57,6 +59,7 @@ struct PartitionState {
     /// The timestamp of the last record that was visited.
     timestamp: Option<i64>,
     ahead: ReadAhead,
+    columns: SeenColumns,
 }
 
 impl PartitionState {
@@ -108,6 +111,7 @@ impl TopicReader {
                 columns,
                 config.default_registry.as_deref(),
             ),
+            required_columns: seen_columns::required(&options.table),
             awaited_schema: None,
             groups: BTreeSet::new(),
             starting: BTreeSet::new(),
@@ -149,6 +153,11 @@ impl TopicReader {
                 last_read: 0,
                 timestamp: None,
                 ahead: ReadAhead::new(),
+                columns: SeenColumns::new(
+                    stored
+                        .map(|it| it.column_offsets.clone())
+                        .unwrap_or_default(),
+                ),
             },
         );
     }
@@ -268,6 +277,7 @@ impl Reader for TopicReader {
                     stop: reader.position().stop,
                     watermark: cursor.watermark,
                     watermark_offset: cursor.watermark_offset,
+                    column_offsets: state.columns.first_offsets.clone(),
                 }
             })
             .collect();

@@ -97,7 +97,8 @@ fn debezium_events_need_their_old_row_only_without_a_primary_key() {
         r#"{"op":"d","before":{"a":2,"b":1}}"#,
         "",
     ];
-    let copy = |columns| copy(columns, "'format' = 'debezium-json'", &records);
+    let options = "'format' = 'debezium-json', 'debezium-json.whole-rows-without-repeats' = 'true'";
+    let copy = |columns| copy(columns, options, &records);
     assert_eq!(copy("a INT, b INT"), ("+1,1 -1,1 +2,1 -2,1".into(), 2));
     assert_eq!(
         copy("a INT PRIMARY KEY NOT ENFORCED, b INT"),

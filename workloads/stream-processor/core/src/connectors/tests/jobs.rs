@@ -65,6 +65,7 @@ fn arroyo_802_cleanup_keeps_the_files_of_an_unpublished_outbox_and_of_old_state(
          INSERT INTO counts SELECT COUNT(n) FROM noise;
          INSERT INTO totals SELECT k, SUM(n) FROM a GROUP BY k;",
     );
+    test.kafka.create_topic("totals", 1);
     append(&mut test, "a", 1, 10, 0);
     test.run_until(|it| {
         (0..2).any(|member| {

@@ -11,6 +11,7 @@ use quorate_stream_sql::time::{DAY, TIMESTAMPS};
 use quorate_stream_sql::{DataType, Field, MAX_DECIMAL_PRECISION, Value};
 
 use super::input::Input;
+use crate::formats::connect_schema;
 use crate::formats::time_unit::TimeUnit;
 use crate::formats::{integer, map, nested_row, parse_scalar, utf8};
 
@@ -35,6 +36,8 @@ enum Step {
     },
     /// A date or time whose schema names no unit. A value outside the range has another one.
     Unitless(Box<Step>, Range<i64>),
+    /// A date or timestamp of Kafka Connect, which may be infinite.
+    ConnectTime(TimeUnit, DataType),
     Float,
     Double,
     String,
@@ -53,6 +56,24 @@ enum Step {
 enum FieldStep {
     Read(usize, Step),
     Skip(TypeId),
+}
+
+impl Step {
+    /// The fields that a record reads, also if it is a branch of a union.
+    fn read_fields(&self) -> Option<impl Iterator<Item = (&Field, &Self)>> {
+        let branches = match self {
+            Self::Union(branches) => branches,
+            other => std::slice::from_ref(other),
+        };
+        let (fields, steps) = branches.iter().find_map(|it| match it {
+            Self::Record(fields, steps) => Some((fields, steps)),
+            _ => None,
+        })?;
+        Some(steps.iter().filter_map(|step| match step {
+            FieldStep::Read(index, step) => Some((&fields[*index], step)),
+            FieldStep::Skip(_) => None,
+        }))
+    }
 }
 
 impl Reader {
@@ -81,6 +102,12 @@ impl Reader {
             return Err("the record is longer than its schema".into());
         }
         Ok(())
+    }
+
+    /// The fields of the row `name` that the schema provides, if it has that row.
+    pub fn provided_fields(&self, name: &str) -> Option<impl Iterator<Item = &String>> {
+        let (_, row) = self.root.read_fields()?.find(|(it, _)| it.name == name)?;
+        Some(row.read_fields()?.map(|(field, _)| &field.name))
     }
 
     fn record(
@@ -127,6 +154,9 @@ impl Reader {
                         .into());
                 }
                 value
+            }
+            Step::ConnectTime(unit, to) => {
+                connect_schema::time(input.long()?, *unit, to).ok_or_else(|| out_of_range(to))?
             }
             Step::Float => Value::Double(f32::from_le_bytes(input.array()?).into()),
             Step::Double => Value::Double(f64::from_le_bytes(input.array()?)),
@@ -322,7 +352,17 @@ fn resolve_scalar(from: &Type, to: &DataType) -> Option<Step> {
     };
     let unit = time_unit(from);
     let unitless = |step: Step, range| Step::Unitless(step.into(), range);
+    let connect_unit = unit.filter(|_| from.attributes.contains_key("connect.name"));
     Some(match (name, to) {
+        ("int", DataType::Date) if let Some(unit @ TimeUnit::Days) = connect_unit => {
+            Step::ConnectTime(unit, to.clone())
+        }
+        ("long", DataType::Timestamp(_) | DataType::TimestampLtz(_))
+            if let Some(unit @ (TimeUnit::Millis | TimeUnit::Micros | TimeUnit::Nanos)) =
+                connect_unit =>
+        {
+            Step::ConnectTime(unit, to.clone())
+        }
         ("null", _) => Step::Constant(Value::Null),
         ("boolean", DataType::Boolean) => Step::Boolean,
         ("int" | "long", _) if to.is_integer() => scaled(1, 1),

@@ -54,6 +54,18 @@ impl TopicReader {
                     &registry.schemas,
                     &mut changes,
                 );
+                if let Some(schema) = self.decoder.take_schema_columns()
+                    && let Some(name) =
+                        state
+                            .columns
+                            .find_dropped(&self.required_columns, schema, record.offset)
+                {
+                    let error = format!("earlier events have `{name}`, but its schema does not");
+                    return batch.reject(BadRecord {
+                        reason: BadRecord::DROPPED_COLUMN,
+                        ..BadRecord::new(&self.topic, index, record.offset, error)
+                    });
+                }
                 if changes
                     .last()
                     .is_some_and(|it| it.kind == ChangeKind::Truncate)
