@@ -13,7 +13,7 @@ spec:
   # The number of schedulers: 1, 3 or 5.
   replicas: 3
 
-  # With `maxReplicas`, a pool grows for pending jobs. It may also have `labels`, `taints` and a dedicated `tenant`.
+  # With `maxReplicas`, a pool grows for pending jobs. With several tenants, it needs a `tenant` or `shared: true`.
   # On Kubernetes, each worker's pod requests this `capacity`.
   workerPools:
     - { name: worker, minReplicas: 2, capacity: { cpu: "1", memory: 1Gi } }
@@ -62,11 +62,7 @@ spec:
 
   # `backup` and `restoreFrom` are described in docs/operate/backup.md.
 
-  # With `tls: {issuer: Operator}` clients and workers speak TLS.
-
-  # Plain HTTP requests must name a Service or pod of this resource, an IP address, localhost or a host in this list, such as
-  # that of an Ingress. This prevents DNS rebinding. Without the field, every host is accepted.
-  allowedHosts: []
+  # Clients use TLS, unless the spec has `tls: {clients: Plaintext}`.
 
   #service:
   #  type: ClusterIP

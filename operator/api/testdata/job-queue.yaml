@@ -11,6 +11,8 @@
     workerPools:
       - { name: gpu, minReplicas: 0, maxReplicas: 8, capacity: { cpu: 8, gpu: 2 }, tenant: ml, taints: { gpu: "" } }
 - { case: a pool is replaced, old: {}, spec: { workerPools: [{ name: large }] } }
+- { case: a pool for each tenant by default, spec: { tenants: [{ name: a, secrets: [db] }, { name: b }] } }
+- { case: a shared pool, spec: { tenants: [{ name: a }, { name: b }], workerPools: [{ name: w, shared: true }] } }
 - case: grants, webhooks, prices and a file store
   spec:
     tenants: [{ name: a, secrets: [db], volumes: [data] }]
@@ -28,6 +30,12 @@
 - { case: a pool named as the schedulers, spec: { workerPools: [{ name: scheduler }] }, error: and not scheduler }
 - { case: a maximum below the minimum, spec: { workerPools: [{ name: a, maxReplicas: 1 }] }, error: maxReplicas must be }
 - { case: a pool of an unknown tenant, spec: { workerPools: [{ name: a, tenant: b }] }, error: one of the tenants }
+- case: a pool that tenants would share unawares
+  spec: { tenants: [{ name: a }, { name: b }], workerPools: [{ name: w }] }
+  error: "shared: true"
+  by: Guard
+- { case: a shared pool of one tenant, spec: { workerPools: [{ name: w, tenant: default, shared: true }] }, error: cannot be combined, by: Guard }
+- { case: a tenant that cannot name its pool, spec: { tenants: [{ name: a }, { name: scheduler }] }, error: list the pools, by: Guard }
 - case: names that are too long together
   name: abcdefghijklmnopqrstuvwxyz-0123456789
   spec: { workerPools: [{ name: large-workers }] }

@@ -11,6 +11,7 @@ use crate::test_lock::lock_machine;
 fn spec() -> Value {
     json!({
         "tenants": [{ "name": "default" }, { "name": "load", "quota": { "cpu": 3 } }],
+        "workerPools": [{ "name": "worker", "shared": true }],
         "scheduling": { "leaseSeconds": 4, "preemption": false },
         "limits": { "maxFinishedJobs": 1_000_000 },
     })
@@ -60,7 +61,7 @@ fn jobs_survive_an_upgrade_scaling_and_the_replacement_of_a_pool() -> Result<()>
         ("image", json!("quorate:next"), 5),
         (
             "workerPools",
-            json!([{ "name": "large", "minReplicas": 1, "capacity": { "cpu": 4 } }]),
+            json!([{ "name": "large", "shared": true, "minReplicas": 1, "capacity": { "cpu": 4 } }]),
             4,
         ),
         ("replicas", json!(1), 2),

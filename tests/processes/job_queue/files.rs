@@ -88,7 +88,11 @@ fn map_and_merge(items: usize, script: &str) -> Value {
 #[test]
 fn files_are_replicated_and_limited_and_tokens_are_scoped() -> Result<()> {
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
-    let spec = json!({ "tenants": [{ "name": "default" }, { "name": "other" }], "limits": { "maxFileBytes": 4 << 20 } });
+    let spec = json!({
+        "tenants": [{ "name": "default" }, { "name": "other" }],
+        "workerPools": [{ "name": "worker", "shared": true }],
+        "limits": { "maxFileBytes": 4 << 20 },
+    });
     let queue = Queue::start(folder.path(), &spec, &[])?;
     let client = queue.client("tenant-default")?;
     assert_eq!(status(&client, "PUT", HELLO, "jello")?, 400);
@@ -146,13 +150,10 @@ fn a_paused_scheduler_with_the_last_copy_is_not_removed(queue: &Queue) -> Result
     let response = send_blocking(request("GET", &url, &[], "")?, DEADLINE)?;
     let status: Value = serde_json::from_slice(response.body())?;
     let id = status["incarnation"].as_str().context("no member ID")?;
-    let url = format!("http://{}:7072/admin/members/{id}/remove", leader.address);
+    let admin = queue.up.admin("jobqueue", "demo")?;
+    let route = format!("POST /admin/members/{id}/remove");
     // The index is outdated, so a removal that passes the check of the files ends with 409.
-    let remove = || {
-        let headers = [("content-type", "application/json")];
-        let request = request("POST", &url, &headers, r#"{"configurationIndex":0}"#)?;
-        anyhow::Ok(send_blocking(request, DEADLINE)?)
-    };
+    let remove = || admin.send(leader.address, &route, &json!({ "configurationIndex": 0 }));
 
     signal(paused.pid, Signal::STOP)?;
     // Its other threads keep answering until the one that takes the signal gets a CPU.
@@ -164,10 +165,9 @@ fn a_paused_scheduler_with_the_last_copy_is_not_removed(queue: &Queue) -> Result
     copies[1..].iter().try_for_each(fs::remove_file)?;
     let without_copies = remove();
     signal(paused.pid, Signal::CONT)?;
-    assert_eq!(with_copies?.status().as_u16(), 409);
-    let refusal = without_copies?;
-    let detail = String::from_utf8_lossy(refusal.body());
-    assert_eq!(refusal.status().as_u16(), 503, "{detail}");
+    assert_eq!(with_copies?.0, 409);
+    let (code, detail) = without_copies?;
+    assert_eq!(code, 503, "{detail}");
     assert!(detail.contains("may have the last copy of 1 "), "{detail}");
     for copy in &copies[1..] {
         fs::write(copy, "hello")?;

@@ -5,6 +5,7 @@ use quorate_testkit::certificates;
 use serde_json::json;
 
 use super::queue::{DEADLINE, Queue};
+use crate::local_host::LocalHost;
 use crate::shell::run_shell;
 use crate::test_lock::{lock_machine, quorate};
 
@@ -79,7 +80,7 @@ fn the_cli_runs_scripts_arrays_and_cron_files_and_drains_a_worker() -> Result<()
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let spec = json!({
         "replicas": 1,
-        "workerPools": [{ "name": "worker", "minReplicas": 1 }],
+        "workerPools": [{ "name": "worker", "shared": true, "minReplicas": 1 }],
         "tenants": [{ "name": "a" }, { "name": "b" }],
     });
     let queue = Queue::start(folder.path(), &spec, &[])?;
@@ -165,6 +166,9 @@ fn every_scheduler_serves_curl_and_only_a_current_tenant_token_works() -> Result
         csv.lines().count() == 2 && csv.contains("\n1,default,default,1,,1,Succeeded,"),
         "{csv}"
     );
+    // With plaintext clients, a job needs no CA either, although its worker uses TLS.
+    let own = r#"curl -sS -o /dev/null -w '%{http_code}' --oauth2-bearer "$QUORATE_TOKEN" "$QUORATE_JOBS_URL/api/v1/attempt/inputs""#;
+    assert_eq!(queue.submit(&[], own)?, "200");
     assert_fails(queue.client("pool-worker")?.get("jobs"), "401");
     queue
         .up
@@ -172,4 +176,23 @@ fn every_scheduler_serves_curl_and_only_a_current_tenant_token_works() -> Result
     queue.up.wait("the token is replaced", DEADLINE, || {
         Ok(client.get("jobs").is_err() && queue.client("tenant-default")?.get("jobs/1").is_ok())
     })
+}
+
+#[test]
+fn by_default_each_tenant_has_its_own_pool_and_jobs_call_the_api_over_tls() -> Result<()> {
+    let host = LocalHost::start_secure("JobQueue")?;
+    host.create(json!({ "replicas": 1, "tenants": [{ "name": "red" }, { "name": "blue" }] }))?;
+    let script = r#"curl -fsS -o /dev/null --cacert "$QUORATE_JOBS_CA" --oauth2-bearer "$QUORATE_TOKEN" "$QUORATE_JOBS_URL/api/v1/attempt/inputs""#;
+    for tenant in ["red", "blue"] {
+        let jobs = |arguments: &[&str]| {
+            host.up
+                .run(&[&["jobs", "--tenant", tenant], arguments].concat())
+        };
+        let id = jobs(&["submit", "--detach", "--", "sh", "-c", script])?;
+        jobs(&["wait", id.trim()])?;
+        let job: serde_json::Value = serde_json::from_str(&jobs(&["get", id.trim(), "-o=json"])?)?;
+        let node = job["pastAttempts"][0]["node"].as_str();
+        ensure!(node.is_some_and(|it| it.starts_with(tenant)), "{job}");
+    }
+    Ok(())
 }

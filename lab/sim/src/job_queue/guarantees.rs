@@ -117,6 +117,14 @@ impl View<'_> {
             && lease.started_at >= self.starving_at
     }
 
+    /// Whether the job must stay off a node, because it and a job there have both lost attempts.
+    fn is_kept_off(&self, node: &String) -> bool {
+        self.job.runs_apart(self.policy)
+            && self
+                .running()
+                .any(|(job, lease)| job.runs_apart(self.policy) && lease.ranks[0].node == *node)
+    }
+
     /// Whether the job fits even if each tenant keeps up to its whole quota on every node.
     fn fits(&self) -> bool {
         let ranks_on = |node: &String| {
@@ -138,7 +146,8 @@ impl View<'_> {
                 .saturating_sub(kept)
                 / cpu(self.job)
         };
-        self.nodes().map(ranks_on).sum::<u64>() >= self.job.spec.replicas().into()
+        let allowed = self.nodes().filter(|node| !self.is_kept_off(node));
+        allowed.map(ranks_on).sum::<u64>() >= self.job.spec.replicas().into()
     }
 
     /// The attempts that may have gone first on a guarantee of their own. A new one restarts the wait.

@@ -9,8 +9,14 @@ use serde::{Deserialize, Serialize};
 use crate::Resources;
 use crate::rules::{Rule, attach};
 
-/// The name of the pool that exists by default.
+/// The name of the pool that a sole tenant has by default.
 pub const DEFAULT_POOL: &str = "worker";
+
+/// The maximum number of pools.
+pub const MAX_POOLS: usize = 16;
+
+/// The maximum length of a pool's name.
+pub const MAX_POOL_NAME_LENGTH: usize = 24;
 
 /// The name becomes part of pod names, and their component label.
 pub const POOL_NAME: Rule = (
@@ -31,7 +37,7 @@ pub const POOL_SIZE: Rule = (
 #[schemars(transform = rules)]
 pub struct JobQueueWorkerPool {
     /// The pool's name. Jobs can select it by the label `pool`.
-    #[schemars(length(max = 24))]
+    #[schemars(length(max = MAX_POOL_NAME_LENGTH))]
     pub name: String,
     /// The number of workers while no job waits.
     #[serde(default = "default_min_replicas")]
@@ -60,6 +66,10 @@ pub struct JobQueueWorkerPool {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
     pub tenant: Option<String>,
+    /// Whether all tenants' jobs run here, where they can read each other's files. With several
+    /// tenants, a pool needs either this or `tenant`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shared: Option<bool>,
     /// Node labels for the pool's pods. They are added to `pods.nodeSelector`, and win for the same key.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 16))]
@@ -78,6 +88,7 @@ impl JobQueueWorkerPool {
             labels: BTreeMap::new(),
             taints: BTreeMap::new(),
             tenant: None,
+            shared: None,
             node_selector: BTreeMap::new(),
         }
     }

@@ -1,7 +1,9 @@
 //! The spec of a JobQueue and its validation rules.
 
+use std::borrow::Cow;
+
 use super::files::JobQueueFiles;
-use super::pool::{DEFAULT_POOL, JobQueueWorkerPool};
+use super::pool::{DEFAULT_POOL, JobQueueWorkerPool, MAX_POOLS};
 use super::pricing::JobQueuePricing;
 use super::scheduling::{JobQueueLimits, JobQueueScheduling};
 use super::tenant::{JobQueueTenant, default_tenants};
@@ -18,7 +20,7 @@ pub const REPLICAS: Rule = (
 
 /// A StatefulSet's name has at most 52 characters.
 pub const NAMES_FIT: Rule = (
-    "size(self.metadata.name) > 40 || self.spec.workerPools.all(p, size(self.metadata.name) + size(p.name) <= 47)",
+    "size(self.metadata.name) > 40 || !has(self.spec.workerPools) || self.spec.workerPools.all(p, size(self.metadata.name) + size(p.name) <= 47)",
     "spec.workerPools: metadata.name and a pool's name must have at most 47 characters together, because pod names hold both",
 );
 
@@ -30,13 +32,13 @@ pub const TENANTS_ARE_UNIQUE: Rule = (
 
 /// Each pool is a StatefulSet.
 pub const POOLS_ARE_UNIQUE: Rule = (
-    "self.workerPools.all(p, self.workerPools.exists_one(o, o.name == p.name))",
+    "!has(self.workerPools) || self.workerPools.all(p, self.workerPools.exists_one(o, o.name == p.name))",
     "workerPools must have different names",
 );
 
 /// A pool that is dedicated to an unknown tenant would stay idle.
 pub const POOL_TENANTS_EXIST: Rule = (
-    "self.workerPools.all(p, !has(p.tenant) || self.tenants.exists(t, t.name == p.tenant))",
+    "!has(self.workerPools) || self.workerPools.all(p, !has(p.tenant) || self.tenants.exists(t, t.name == p.tenant))",
     "workerPools: tenant must be the name of one of the tenants",
 );
 
@@ -76,10 +78,11 @@ custom_resource! {
         #[serde(default = "default_replicas")]
         #[x_kube(validation = REPLICAS)]
         pub replicas: i32,
-        /// The worker pools. A removed pool is drained first.
-        #[serde(default = "default_pools")]
-        #[schemars(length(max = 16))]
-        pub worker_pools: Vec<JobQueueWorkerPool>,
+        /// The worker pools. By default a sole tenant has the pool `worker`, and each of several
+        /// tenants has a dedicated pool with its name. A removed pool is drained first.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[schemars(length(max = MAX_POOLS))]
+        pub worker_pools: Option<Vec<JobQueueWorkerPool>>,
         /// The tenants. Adding or removing a tenant or a pool restarts the schedulers one at a time; jobs keep running.
         #[serde(default = "default_tenants")]
         #[schemars(length(min = 1, max = 64))]
@@ -119,6 +122,18 @@ fn default_replicas() -> i32 {
     3
 }
 
-fn default_pools() -> Vec<JobQueueWorkerPool> {
-    vec![JobQueueWorkerPool::named(DEFAULT_POOL)]
+impl JobQueueSpec {
+    /// The listed pools, or else those that the tenants have by default.
+    #[must_use]
+    pub fn pools(&self) -> Cow<'_, [JobQueueWorkerPool]> {
+        let dedicated = |tenant: &JobQueueTenant| JobQueueWorkerPool {
+            tenant: Some(tenant.name.clone()),
+            ..JobQueueWorkerPool::named(&tenant.name)
+        };
+        match (&self.worker_pools, &self.tenants[..]) {
+            (Some(listed), _) => listed.into(),
+            (None, [_]) => vec![JobQueueWorkerPool::named(DEFAULT_POOL)].into(),
+            (None, tenants) => tenants.iter().map(dedicated).collect(),
+        }
+    }
 }

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use quorate_wire::job_queue::Policy;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -15,6 +16,10 @@ pub use crate::task::Task;
 pub type WorkflowId = u64;
 
 const MAX_MESSAGE_BYTES: usize = 512;
+/// Fewer are what unrelated failures of nodes cause.
+const CRASHES_BEFORE_RUNNING_APART: u32 = 3;
+/// Starts the message of an attempt whose worker ended without reporting it.
+pub(crate) const EXPIRY_MESSAGE: &str = "the lease of worker ";
 
 /// Shortens a node's message, and removes its control characters.
 pub(crate) fn printable(message: &str) -> String {
@@ -286,6 +291,26 @@ impl Job {
             return self.pod_requirements();
         }
         vec![(self.spec.requirements(&self.tenant), self.spec.replicas())]
+    }
+
+    /// Whether so many of its workers have crashed that it shares none with another such job. One of
+    /// them may be the cause, and the others must not fail with it. A gang and a job with an affinity
+    /// keep their own placement.
+    pub fn runs_apart(&self, policy: &Policy) -> bool {
+        let before_last = policy.max_lost_attempts.saturating_sub(1);
+        let spec = &self.spec;
+        let limit = before_last.clamp(1, CRASHES_BEFORE_RUNNING_APART);
+        let crashes = self
+            .past_attempts
+            .iter()
+            .filter(|it| it.message.starts_with(EXPIRY_MESSAGE));
+        self.losses >= limit
+            && crashes.count() >= limit as usize
+            && spec.image.is_none()
+            && !self.is_external()
+            && spec.replicas() == 1
+            && spec.affinity.is_none()
+            && spec.anti_affinity.is_none()
     }
 
     /// The ranks that have not ended, with their numbers.

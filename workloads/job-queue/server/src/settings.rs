@@ -77,6 +77,9 @@ pub struct MemberSettings {
     /// Worker: CA certificate of the schedulers; enables TLS
     #[arg(long)]
     pub(crate) ca_file: Option<PathBuf>,
+    /// Worker: port at which jobs call the schedulers without TLS; by default they use the agent port
+    #[arg(long)]
+    pub(crate) plaintext_api_port: Option<u16>,
     /// Worker: directory with a subdirectory for each volume that jobs use
     #[arg(long)]
     pub(crate) volumes_dir: Option<PathBuf>,
@@ -160,6 +163,7 @@ impl MemberSettings {
             ("schedulers", self.schedulers.is_some()),
             ("capacity", !self.capacity.is_empty()),
             ("ca_file", self.ca_file.is_some()),
+            ("plaintext_api_port", self.plaintext_api_port.is_some()),
             ("volumes_dir", self.volumes_dir.is_some()),
         ];
         reject(

@@ -103,3 +103,29 @@ fn an_unusable_capacity_that_already_runs_is_managed_with_a_warning() {
     next["spec"]["workerPools"][0]["capacity"]["memory"] = json!("256m");
     assert!(kind().validate(&next, &env()).is_err());
 }
+
+#[test]
+fn each_of_several_tenants_gets_a_pool_with_only_its_own_token() {
+    let mut queue = resource(kind(), &[1, 1], 1);
+    queue["spec"].as_object_mut().unwrap().remove("workerPools");
+    queue["spec"]["tenants"] = json!([{ "name": "blue" }, { "name": "red" }]);
+    let (status, state) = settled(kind(), queue, InitialState::default());
+    assert_eq!(status["readyWorkers"], "4/4");
+    for (own, other) in [("blue", "red"), ("red", "blue")] {
+        let pod = json!(state.observed.pods[&format!("a-job-{own}-0")]).to_string();
+        assert!(pod.contains(&format!("pool-{own}")) && !pod.contains(&format!("pool-{other}")));
+    }
+}
+
+#[test]
+fn tenants_that_shared_a_pool_before_0_7_0_still_do_in_the_spec_that_runs() {
+    let mut queue = resource(kind(), &[1, 1], 1);
+    queue["spec"]["tenants"] = json!([{ "name": "blue" }, { "name": "red" }]);
+    let error = kind().validate(&queue, &env()).err().unwrap();
+    assert!(error.to_string().contains("`shared: true`"), "{error}");
+
+    queue["spec"].as_object_mut().unwrap().remove("tls");
+    kind().convert_recorded_spec(&mut queue["spec"]);
+    assert_eq!(queue["spec"]["workerPools"][0]["shared"], true);
+    assert!(kind().validate(&queue, &env()).is_ok());
+}

@@ -3,6 +3,7 @@
 use quorate_api::JobQueueSpec;
 
 use super::backup::file_location;
+use super::isolation;
 use crate::Deletion;
 use crate::deletion::removed;
 
@@ -42,6 +43,7 @@ pub(super) fn of(old: &JobQueueSpec, new: &JobQueueSpec) -> Vec<Deletion> {
         );
         Deletion::of_defaulted("spec.tenants", effect)
     }));
+    found.extend(isolation::replaced_pool(old, new));
     // Files on the schedulers' volumes stay readable.
     if let Some(location) = file_location(old)
         && file_location(new).as_ref() != Some(&location)

@@ -9,6 +9,7 @@ mod drain;
 #[cfg(feature = "testing")]
 mod example;
 mod fake;
+mod isolation;
 mod monitoring;
 mod mounts;
 mod pools;
@@ -55,6 +56,7 @@ impl StatefulKind for JobQueues {
     const SERVING_POOLS: usize = 1;
     const VOLATILE: &'static [&'static str] = &["runningJobs", "pendingJobs"];
     const MEMBER_COUNTERS: &'static [&'static str] = &["pendingJobs"];
+    const CONSENT_FIELDS: &'static [&'static str] = &["spec.tenants", "spec.limits.maxFinishedJobs", "spec.limits.maxRecords", "spec.limits.maxLogBytes", "spec.limits.maxFileBytes"];
     const REQUESTS: &'static [&'static str] = &REQUESTS;
     #[cfg(feature = "testing")]
     const EXAMPLE: &'static crate::testing::Example = &example::EXAMPLE;
@@ -69,6 +71,10 @@ impl StatefulKind for JobQueues {
     fn migrate(resource: &mut Value, objects: StoredObjects<'_>) {
         workers::restore_status(resource, objects);
         sizing::mark_legacy_pools(resource, objects);
+    }
+
+    fn convert_recorded_spec(spec: &mut Value) {
+        isolation::convert_recorded_spec(spec);
     }
 
     fn validate(resource: &JobQueue, env: &Env) -> Result<ValidJobQueue, Vec<Invalid>> {

@@ -1,9 +1,11 @@
 //! Builds the pools (StatefulSets) of a JobQueue: the schedulers, then each pool of workers.
 
-use quorate_api::Pods;
+use quorate_api::{Pods, TlsClients};
 use quorate_wire::job_queue::{ADMIN_TOKEN, POOL_TOKEN_PREFIX, TENANT_TOKEN_PREFIX};
 
-use super::constants::{AGENT_PORT, BINARY, CAPACITY_VARIABLE, POLICY_FILE, PORTS, SCHEDULERS};
+use super::constants::{
+    AGENT_PORT, BINARY, CAPACITY_VARIABLE, CLIENT_PORT, POLICY_FILE, PORTS, SCHEDULERS,
+};
 use super::mounts;
 use super::validate::ValidJobQueue;
 use crate::common::canonical;
@@ -152,6 +154,18 @@ fn workers(valid: &ValidJobQueue) -> impl Iterator<Item = Pool> {
         program
             .environment
             .push((CAPACITY_VARIABLE, policy.capacity.to_string()));
+        // Jobs are clients of the API, but the workers' own port always has TLS.
+        if valid
+            .common
+            .tls
+            .as_ref()
+            .is_some_and(|it| it.clients == TlsClients::Plaintext)
+        {
+            let port = CLIENT_PORT.number.to_string();
+            program
+                .environment
+                .push(("QUORATE_PLAINTEXT_API_PORT", port));
+        }
         let mut pool = Pool::new(
             &valid.common,
             workers.pool,

@@ -94,7 +94,7 @@ fn maps<'a>(spec: &'a JobQueueSpec) -> Vec<ResourceMap<'a>> {
             &[(Prices, "pricing.perHour", &pricing.per_hour)],
         );
     }
-    for (at, pool) in spec.worker_pools.iter().enumerate() {
+    for (at, pool) in spec.worker_pools.iter().flatten().enumerate() {
         let path = format!("spec.workerPools[{at}]");
         let owner = format!("pools/{}", pool.name);
         add(&path, &owner, &[(Capacity, "capacity", &pool.capacity)]);

@@ -105,6 +105,7 @@ pub(super) fn mark_legacy_pools(resource: &mut Value, objects: StoredObjects<'_>
         if let Some(pool) = spec
             .worker_pools
             .iter()
+            .flatten()
             .find(|pool| status["name"] == pool.name)
             && size(pool) != size(&derive(pool, &spec.resources))
             && size(pool) == live_size(&pool.name)

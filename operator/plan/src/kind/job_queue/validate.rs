@@ -12,7 +12,7 @@ use quorate_wire::job_queue::{Amounts, GPU, MAX_GPUS, Policy, Scoring, Share, Te
 
 use super::constants::NAMES;
 use super::workers::{Workers, workers};
-use super::{reporting, resource_maps};
+use super::{isolation, reporting, resource_maps};
 use crate::common::backup::BackupPlan;
 use crate::common::canonical;
 use crate::common::check::{Checked, ValidationErrors, is_dns_subdomain};
@@ -48,6 +48,7 @@ pub fn validate(resource: &JobQueue, env: &Env) -> Result<ValidJobQueue, Vec<Inv
     let mut errors = ValidationErrors::from(RULES.validate(resource));
     check_namespaces(&spec.tenants, env, &mut errors);
     check_grants(spec, &mut errors);
+    isolation::check(resource, &mut errors);
     let workers = workers(resource);
     let policy = Policy {
         tenants: (0..)
@@ -155,10 +156,12 @@ fn check_namespaces(tenants: &[JobQueueTenant], env: &Env, errors: &mut Validati
 }
 
 fn check_grants(spec: &JobQueueSpec, errors: &mut ValidationErrors) {
+    let pools = spec.pools();
     for (at, tenant) in spec.tenants.iter().enumerate() {
-        let mut pools = spec.worker_pools.iter();
         let is_isolated = tenant.namespace.is_some()
-            || pools.any(|pool| pool.tenant.as_ref() == Some(&tenant.name));
+            || pools
+                .iter()
+                .any(|pool| pool.tenant.as_ref() == Some(&tenant.name));
         for (field, kind, names) in [
             ("secrets", "Secret", &tenant.secrets),
             ("volumes", "PersistentVolumeClaim", &tenant.volumes),

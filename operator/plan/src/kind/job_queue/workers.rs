@@ -25,7 +25,7 @@ pub(super) fn worker_name(pool: &str, ordinal: i32) -> String {
 
 /// The pools of the spec, then the removed ones that the status lists.
 pub(super) fn workers(resource: &JobQueue) -> Vec<Workers> {
-    let listed = &resource.spec.worker_pools;
+    let listed = resource.spec.pools();
     let recorded = resource
         .status
         .iter()

@@ -1,7 +1,8 @@
 //! Cancels a set of jobs and workflows in one batch.
 //!
 //! Successors are released, and jobs are placed, only between requests. So no member of the set
-//! starts because another one has ended, whatever their order.
+//! starts because another one has ended, whatever their order. A workflow continues once for all
+//! of its cancelled tasks, because each time can visit all of its tasks.
 
 use std::collections::BTreeSet;
 
@@ -33,15 +34,25 @@ impl State {
                 Err(error) => errors.push(json!({ "id": id, "message": error.to_string() })),
             }
         }
+        self.advance_after_cancelled_tasks();
         json!({ "items": items, "errors": errors })
+    }
+
+    fn advance_after_cancelled_tasks(&mut self) {
+        for (workflow, jobs) in self.cancelled_tasks.take().into_iter().flatten() {
+            self.advance_after(workflow, jobs);
+        }
     }
 
     fn cancel(&mut self, caller: &Caller, id: u64) -> Result<Value> {
         let is_workflow = self.rows.workflows.contains_key(&id)
             || !self.rows.jobs.contains_key(&id) && self.archived_workflow(id).is_some();
         let request = if is_workflow {
+            // The response shows its state.
+            self.advance_after_cancelled_tasks();
             Request::ChangeWorkflow(id, Verb::Cancel)
         } else {
+            self.cancelled_tasks.get_or_insert_default();
             Request::ChangeJob(id, Verb::Cancel)
         };
         self.handle(caller, request).map_err(|error| match error {

@@ -124,7 +124,14 @@ impl State {
                         .map(|id| &self.snapshot.accounts()[id].share.name);
                     self.run_time(tenant, queue, class.timeout)
                 });
-                explanation.unwrap_or_default()
+                let mut explanation = explanation.unwrap_or_default();
+                if explanation.blocker == Some(Blocker::Affinity) && job.runs_apart(&self.policy) {
+                    explanation.message =
+                        "it has lost attempts, and every worker with room runs another such job, \
+                                           which may be what brought their worker down"
+                            .into();
+                }
+                explanation
             }
             _ => blocked(None, job.message.clone(), None),
         };

@@ -68,11 +68,13 @@ impl State {
             && graph.shared_blockers(&job.spec.name).next().is_none()
     }
 
-    /// Passes the end of a job on to the items that it affects. Returns the tasks that may be
+    /// Passes the end of these jobs on to the items that it affects. Returns the tasks that may be
     /// unblocked.
-    pub(super) fn advance_items(&mut self, id: JobId) -> BTreeSet<String> {
-        let workflow = task_of(self.job(id)).workflow;
-        let mut finished = vec![id];
+    pub(super) fn advance_items(
+        &mut self,
+        workflow: WorkflowId,
+        mut finished: Vec<JobId>,
+    ) -> BTreeSet<String> {
         let mut changed = BTreeSet::new();
         while let Some(id) = finished.pop() {
             finished.extend(self.fail_fast(id));
@@ -87,11 +89,7 @@ impl State {
             }
             changed.insert(name);
         }
-        let graph = &self.graphs[&workflow];
-        changed
-            .iter()
-            .flat_map(|name| graph.unblocked_by(name))
-            .collect()
+        self.graphs[&workflow].unblocked_by(&changed)
     }
 
     /// Cancels the other items if this job has failed a `failFast` task. Returns those that have

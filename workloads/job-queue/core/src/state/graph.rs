@@ -282,12 +282,14 @@ impl Graph {
         .filter(|name| !self.tasks[*name].state().is_finished())
     }
 
-    /// The tasks that may have waited for a task, if it has finished.
-    pub fn unblocked_by(&self, name: &str) -> BTreeSet<String> {
-        if !self.tasks[name].state().is_finished() {
-            return BTreeSet::new();
-        }
-        self.walk(&self.tasks[name].dependents, |task| {
+    /// The tasks that may have waited for those of these tasks that have finished.
+    pub fn unblocked_by<'a>(
+        &'a self,
+        names: impl IntoIterator<Item = &'a String>,
+    ) -> BTreeSet<String> {
+        let tasks = names.into_iter().map(|name| &self.tasks[name]);
+        let finished = tasks.filter(|task| task.state().is_finished());
+        self.walk(finished.flat_map(|task| &task.dependents), |task| {
             task.may_have_ended_early().then_some(&task.dependents)
         })
         .cloned()

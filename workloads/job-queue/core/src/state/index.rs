@@ -177,8 +177,13 @@ impl State {
     pub(super) fn class(&mut self, job: &Job) -> Arc<Class> {
         let accounts = self.snapshot.account_ids(&job.tenant, &job.spec.queue);
         let timeout = job.spec.timeout_seconds.map(|seconds| seconds * 1000);
-        let mut class = Class::new(accounts, job.priority, timeout, job.requirements())
-            .after_preemptions(job.preemptions);
+        let mut ranks = job.requirements();
+        if job.runs_apart(&self.policy) {
+            // The groups of jobs' own specs start with their tenant and a slash.
+            ranks[0].0.anti_affinity = Some("lost".into());
+        }
+        let mut class =
+            Class::new(accounts, job.priority, timeout, ranks).after_preemptions(job.preemptions);
         if job.lease.is_none() {
             let nodes = failed_nodes(job).into_iter();
             class.avoided_nodes = nodes.map(|node| self.snapshot.node_index(node)).collect();

@@ -104,6 +104,8 @@ pub struct State {
 
     /// The jobs and workflows with a predecessor that has just finished. Empty after each batch.
     woken: BTreeSet<u64>,
+    /// While a set is being cancelled, the jobs of each workflow that have ended.
+    cancelled_tasks: Option<BTreeMap<WorkflowId, Vec<JobId>>>,
     /// Whether a round could decide something new.
     needs_round: bool,
     /// The nodes whose assignments may have changed.

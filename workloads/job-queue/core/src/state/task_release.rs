@@ -34,10 +34,18 @@ impl State {
         let Some(workflow) = job.task.as_ref().map(|task| task.workflow) else {
             return;
         };
+        match &mut self.cancelled_tasks {
+            Some(deferred) => deferred.entry(workflow).or_default().push(id),
+            None => self.advance_after(workflow, vec![id]),
+        }
+    }
+
+    /// Continues a workflow once for all of these jobs, which have finished.
+    pub(super) fn advance_after(&mut self, workflow: WorkflowId, finished: Vec<JobId>) {
         if self.rows.workflows[&workflow].is_cancelled {
             self.finish_workflow_if_done(workflow);
         } else {
-            let names = self.advance_items(id);
+            let names = self.advance_items(workflow, finished);
             self.advance(workflow, names);
         }
     }
@@ -57,7 +65,7 @@ impl State {
             } else if graph.blockers(&name).next().is_none() {
                 self.release_task(id, first, &name);
             }
-            names.extend(self.graphs[&id].unblocked_by(&name));
+            names.extend(self.graphs[&id].unblocked_by([&name]));
         }
         let limit = self.rows.workflows[&id].parallelism.unwrap_or(usize::MAX);
         while self.graphs[&id].active < limit

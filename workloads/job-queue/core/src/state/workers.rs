@@ -9,7 +9,7 @@ use super::State;
 use super::jobs::digest;
 use super::rows::{RowKey, Rows, Worker};
 use crate::error::{Error, Result, require};
-use crate::job::{Job, Rank};
+use crate::job::{EXPIRY_MESSAGE, Job, Rank};
 use crate::proto::{Assignment, Exit, ProcessId, SyncRequest, SyncResponse};
 use crate::scheduler::{Millis, Node, workers_needed};
 use crate::spec::mount_names;
@@ -193,7 +193,7 @@ impl State {
     /// Removes a worker whose processes are known to have stopped.
     pub fn expire_worker(&mut self, name: &str) {
         for id in self.ranks_on(name).map(|(id, ..)| id).collect::<Vec<_>>() {
-            let exit = Exit::interrupted(format!("the lease of worker {name} expired"));
+            let exit = Exit::interrupted(format!("{EXPIRY_MESSAGE}{name} expired"));
             self.end_rank(id, exit, true);
         }
         self.rows.workers.remove(name);

@@ -41,6 +41,7 @@ pub(super) struct Client {
     /// The number of the connection that last reached a leader.
     leader: AtomicUsize,
     token_file: PathBuf,
+    plaintext_api_port: Option<u16>,
     status: Status,
     /// The number of attempts so far, and the open connection.
     current: Mutex<(usize, Option<Connection>)>,
@@ -58,6 +59,7 @@ impl Client {
             token_file: settings
                 .token_dir
                 .join(format!("{POOL_TOKEN_PREFIX}{pool}")),
+            plaintext_api_port: settings.plaintext_api_port,
             status,
             current: Mutex::default(),
         }
@@ -78,13 +80,18 @@ impl Client {
     /// The variables with which a job reaches the API. Blocks.
     pub fn job_variables(&self) -> Vec<(String, String)> {
         let ca = self.transport.ca_file.as_ref();
+        let ca = ca.filter(|_| self.plaintext_api_port.is_none());
         let scheme = if ca.is_some() { "https" } else { "http" };
         let url = |address: &String| {
             let (host, port) = split(address).expect("the settings were checked");
+            let port = self.plaintext_api_port.unwrap_or(port);
             // Jobs do not read the hosts file that replaces DNS under `quorate up`.
             match self.transport.dialler.resolver.in_hosts_file(host) {
                 Some(ip) => format!("{scheme}://{}", SocketAddr::new(ip, port)),
-                None => format!("{scheme}://{address}"),
+                None if let Ok(ip) = host.parse() => {
+                    format!("{scheme}://{}", SocketAddr::new(ip, port))
+                }
+                None => format!("{scheme}://{host}:{port}"),
             }
         };
         let urls: Vec<_> = self.addresses.iter().map(url).collect();

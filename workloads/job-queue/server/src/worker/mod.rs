@@ -8,6 +8,7 @@ mod client;
 mod driver;
 mod grants;
 mod health;
+mod landlock;
 mod process;
 mod process_tree;
 mod scratch;
@@ -79,7 +80,11 @@ pub(crate) async fn run(
         std::path::absolute(dir)?,
         "/tmp".as_ref(),
     ));
+    let hidden_dir = landlock::check(&settings.token_dir).inspect_err(|error| {
+        tracing::warn!(%error, "the pool's token cannot be hidden, so jobs can read it");
+    });
     let config = watchdog::Config {
+        hidden_dir: hidden_dir.ok(),
         cgroup: cgroup.ok(),
         scratch_link: scratch.link.clone(),
     };

@@ -15,10 +15,10 @@ use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 
 use super::cgroup::Cgroup;
-use super::channel;
 use super::process_tree::{ProcessTree, reap};
 use super::supervisor::{self, KILL_TIMEOUT};
 use super::sys::Parent;
+use super::{channel, landlock};
 
 /// The argument with which the binary runs as the watchdog.
 pub(crate) const ARGUMENT: &str = "__watchdog";
@@ -35,6 +35,8 @@ pub(super) fn now() -> Duration {
 #[derive(Serialize, Deserialize)]
 pub(super) struct Config {
     pub cgroup: Option<Cgroup>,
+    /// The directory with the pool's token, if it can be hidden from jobs.
+    pub hidden_dir: Option<PathBuf>,
     /// The link to the scratch folder, which the watchdog removes when it exits.
     pub scratch_link: PathBuf,
 }
@@ -85,6 +87,10 @@ pub(crate) fn run() -> io::Result<()> {
     let (config, _) = channel::receive::<Config>(&agent)?;
     let (parent, cgroup) = (Parent::new()?, config.cgroup.as_ref());
     set_child_subreaper(Some(getpid()))?;
+    // Every supervisor and job inherits this. Only the agent needs the token.
+    if let Some(directory) = &config.hidden_dir {
+        landlock::hide(directory)?;
+    }
     let (mut supervisors, mut lease_until) = (Supervisors::default(), Duration::MAX);
     loop {
         if parent.wait(Some(&agent), Some(CHECK_INTERVAL)) {

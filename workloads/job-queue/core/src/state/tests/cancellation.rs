@@ -134,3 +134,35 @@ fn a_backfill_of_level_3_is_not_cancelled_by_name() {
     }
     assert_eq!(started_and_unfinished(&fixture), (1, 30));
 }
+
+#[test]
+fn the_tasks_of_a_chain_are_cancelled_together_in_either_order() {
+    for is_last_first in [false, true] {
+        let mut fixture = Fixture::with(json!({}));
+        // It leaves no room for the first task.
+        fixture
+            .submit(json!({ "resources": { "cpu": 8 } }))
+            .unwrap();
+        let tasks = (0..200_usize).map(|at| {
+            let earlier = Vec::from_iter(at.checked_sub(1).map(|it| format!("t{it}")));
+            json!({ "name": format!("t{at}"), "dependsOn": earlier, "resources": { "cpu": 1 } })
+        });
+        let workflow = fixture.workflow(None, tasks.collect()).unwrap();
+        let jobs = fixture.state.rows.jobs.values();
+        let mut ids = Vec::from_iter(jobs.filter(|it| it.task.is_some()).map(|it| it.id));
+        // The last task is left to end as its dependency has.
+        ids.pop();
+        if is_last_first {
+            ids.reverse();
+        }
+        let result = fixture.call(Request::Cancel(ids)).unwrap();
+        assert_eq!(result["errors"], json!([]));
+        let expected = "Cancelled ".repeat(199) + "UpstreamFailed Failed";
+        assert_eq!(fixture.task_states(workflow), expected);
+        assert!(
+            fixture.state.rows.workflows[&workflow]
+                .finished_at
+                .is_some()
+        );
+    }
+}

@@ -79,6 +79,30 @@ fn lost_attempts_are_capped_and_one_job_takes_out_no_worker() {
 }
 
 #[test]
+fn jobs_that_are_lost_together_are_retried_apart() {
+    for max_lost_attempts in [2, 10] {
+        let mut fixture = Fixture::with(json!({ "maxLostAttempts": max_lost_attempts }));
+        let [culprit, bystander] = [(); 2].map(|()| fixture.submit(json!({})).unwrap());
+        let mut has_waited = false;
+        while fixture.job(culprit)["state"] != "Failed" {
+            if fixture.running().iter().any(|(id, _)| id.job == culprit) {
+                let explained = fixture.call(Request::ExplainJob(bystander)).unwrap();
+                has_waited |= explained["message"]
+                    .to_string()
+                    .contains("has lost attempts");
+                fixture.state.expire_worker("w-0");
+                fixture.sync(|_| {}).unwrap();
+            } else {
+                fixture.exit(0, "");
+            }
+            fixture.wait(60_000);
+        }
+        assert!(has_waited);
+        assert_ne!(fixture.job(bystander)["state"], "Failed");
+    }
+}
+
+#[test]
 fn a_worker_gets_no_jobs_while_it_reports_a_problem() {
     let mut fixture = Fixture::new();
     fixture
