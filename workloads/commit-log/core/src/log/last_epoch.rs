@@ -29,9 +29,13 @@ impl LastEpoch {
         document::write(disk, &path(dir), self)
     }
 
-    /// The last epoch of the empty log that ends at `end`, if it was stored.
+    /// The last epoch of the empty log that ends at `end`, if it was stored. A damaged file does not
+    /// take the log offline, because elections also order a log without its epoch.
     pub fn read(disk: &dyn FileSystem, dir: &Path, end: Offset) -> Result<Option<i32>, LogError> {
-        let found = document::read::<Self>(disk, &path(dir))?;
+        let found = match document::read::<Self>(disk, &path(dir)) {
+            Err(error) if error.is_damage() => None,
+            found => found?,
+        };
         Ok(found.filter(|it| it.end == end).map(|it| it.epoch))
     }
 }
