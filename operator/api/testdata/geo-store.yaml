@@ -52,9 +52,12 @@
   error: "replicas has no effect"
 
 # --- multi-cluster stores
-- case: remote regions without TLS
+- case: remote regions without a store ID
+  spec: { tls: { secretName: c }, remoteRegions: [{ name: sa, endpoints: ["sa-0.example.com:7074"] }] }
+  error: "remoteRegions needs storeId"
+- case: remote regions with the default CA
   spec: { storeId: carts, remoteRegions: [{ name: sa, endpoints: ["sa-0.example.com:7074"] }] }
-  error: "remoteRegions needs storeId and tls"
+  error: "need a CA that all clusters share"
 - case: a remote region with a local name
   spec: { storeId: carts, tls: { secretName: c }, remoteRegions: [{ name: eu, endpoints: ["eu-0.example.com:7074"] }] }
   error: "must all have different names"
@@ -69,7 +72,9 @@
   spec: { storeId: carts, tls: { secretName: c }, remoteRegions: [{ name: sa, endpoints: ["sa.example.com:1", "sa.example.com:1"] }] }
   error: "is listed twice"
   by: Guard
-- { case: member Services without TLS, spec: { memberService: {} }, error: "memberService needs tls" }
+- { case: member Services with the default CA, spec: { memberService: {} }, error: "set tls.certManager" }
+- { case: member Services with the operator's CA, spec: { memberService: {}, tls: { issuer: Operator } }, error: "set tls.certManager" }
+- { case: member Services with cert-manager, spec: { memberService: {}, tls: { certManager: { issuerRef: { name: shared } } } } }
 - { case: remote peers of a single cluster, spec: { remotePeers: [] }, error: "remotePeers needs remoteRegions or memberService" }
 - case: remote peers without a policy
   spec: { tls: { secretName: c }, memberService: {}, remotePeers: [], networkPolicy: { enabled: false } }

@@ -44,7 +44,9 @@ fn compare(replication_factor: u32) -> Result<()> {
         tempfile::tempdir()?,
     );
     let regions = json!([{ "name": "eu", "members": 3, "replicationFactor": replication_factor }]);
-    let store = Store::start(folder.path(), &json!({ "regions": regions }))?;
+    let spec =
+        json!({ "regions": regions, "allowMultipleWinners": true, "strictIsolation": false });
+    let store = Store::start(folder.path(), &spec)?;
     store.up.wait("Redis serves", DEADLINE, || {
         Ok(store.sh(&format!("redis-cli -h {REDIS_HOST} FLUSHALL"))? == "OK\n")
     })?;

@@ -36,18 +36,10 @@ fn the_example_counts_in_three_regions_and_converges_after_a_partition() -> Resu
         )
     };
 
-    // `quorate up` suggests increments by 5, 3 and 7.
-    let mut suggested = String::new();
-    store.up.wait("commands are suggested", DEADLINE, || {
-        suggested = std::fs::read_to_string(store.up.log())?;
-        Ok(suggested.contains("/divergence"))
-    })?;
-    for command in suggested
-        .lines()
-        .map(str::trim)
-        .filter(|line| line.starts_with("curl "))
-    {
-        store.sh(command)?;
+    for (endpoint, by) in [(&eu, 5), (&us, 3), (&ap, 7)] {
+        store.sh(&format!(
+            r#"curl -fsS --data '{{"by": {by}}}' {endpoint}/v1/keys/visits/increment"#
+        ))?;
     }
     [&eu, &us, &ap]
         .iter()
@@ -95,7 +87,8 @@ fn redis_cli_and_redis_py_work_against_any_member() -> Result<()> {
     quorate_requirements::require!(REDIS_TOOLS, PIP);
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let regions = json!([{ "name": "eu", "members": 2, "replicationFactor": 1 }, { "name": "us" }]);
-    let store = Store::start(folder.path(), &json!({ "regions": regions }))?;
+    let spec = json!({ "regions": regions, "strictIsolation": false });
+    let store = Store::start(folder.path(), &spec)?;
     let members = store.up.members()?;
     let hosts: Vec<_> = members.iter().map(|it| it.address).collect();
     ensure!(hosts.len() == 3, "{hosts:?}");
@@ -137,5 +130,30 @@ fn redis_cli_and_redis_py_work_against_any_member() -> Result<()> {
         read == [json!({ "type": "pn-counter", "value": 30 })],
         "{read:?}"
     );
+    Ok(())
+}
+
+#[test]
+fn a_lock_has_one_winner_until_a_second_region_makes_the_store_refuse_it() -> Result<()> {
+    quorate_requirements::require!(REDIS_TOOLS);
+    let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
+    let store = Store::start(folder.path(), &json!({ "regions": [{ "name": "eu" }] }))?;
+    let lock = |region: &str| {
+        let host = store.member(region)?.address;
+        store.sh(&format!("redis-cli -h {host} SETNX lock {region}"))
+    };
+    ensure!([lock("eu")?, lock("eu")?] == ["1\n", "0\n"]);
+
+    store.change(
+        &json!({ "regions": [{ "name": "eu" }, { "name": "us" }] }),
+        2,
+    )?;
+    for region in ["us", "eu"] {
+        let printed = lock(region)?;
+        ensure!(
+            printed.contains("allowMultipleWinners: true"),
+            "{region}: {printed}"
+        );
+    }
     Ok(())
 }

@@ -49,16 +49,18 @@ pub const ONLY_DRAINED_REGIONS_ARE_REMOVED: Rule = (
     "regions: a region can be removed or renamed only after it is drained: first set its members to 0",
 );
 
-/// The resources of a multi-cluster store authenticate each other by certificate and store ID.
-pub const REMOTE_REGIONS_NEED_TLS: Rule = (
-    "!has(self.remoteRegions) || size(self.remoteRegions) == 0 || (has(self.storeId) && has(self.tls))",
-    "remoteRegions needs storeId and tls: give all resources of a multi-cluster store the same storeId, and certificates from the same CA",
+/// The resources of a multi-cluster store recognise each other by their store ID.
+pub const REMOTE_REGIONS_NEED_STORE_ID: Rule = (
+    "!has(self.remoteRegions) || size(self.remoteRegions) == 0 || has(self.storeId)",
+    "remoteRegions needs storeId: give all resources of a multi-cluster store the same one",
 );
 
-/// Only mutual TLS protects a replication port that is open to all.
-pub const MEMBER_SERVICE_NEEDS_TLS: Rule = (
-    "!has(self.memberService) || has(self.tls)",
-    "memberService needs tls: without it, anyone who reaches the Service could read and change all data",
+/// The operator gives each resource its own CA, which the members in other clusters do not trust.
+pub const CLUSTERS_SHARE_A_CA: Rule = (
+    "!has(self.memberService) && (!has(self.remoteRegions) || size(self.remoteRegions) == 0) || \
+     has(self.tls) && (has(self.tls.secretName) || has(self.tls.certManager))",
+    "memberService and remoteRegions need a CA that all clusters share, but the operator gives each resource its own: \
+     set tls.certManager to an issuer with the same CA in every cluster, or tls.secretName to a certificate from that CA",
 );
 
 /// `remotePeers` narrows a rule that only the policy of a multi-cluster store has.
@@ -122,8 +124,8 @@ custom_resource! {
         validation = NAMES_ARE_UNIQUE,
         validation = SOME_REGION_HAS_MEMBERS,
         validation = ONLY_DRAINED_REGIONS_ARE_REMOVED,
-        validation = REMOTE_REGIONS_NEED_TLS,
-        validation = MEMBER_SERVICE_NEEDS_TLS,
+        validation = REMOTE_REGIONS_NEED_STORE_ID,
+        validation = CLUSTERS_SHARE_A_CA,
         validation = REMOTE_PEERS_ARE_USED,
         validation = STORE_ID_IMMUTABLE
     )]
@@ -189,10 +191,14 @@ custom_resource! {
         #[schemars(range(min = 10, max = 3_600_000))]
         pub divergence_objective_ms: i64,
         /// Refuse, with `CROSSSLOT`, a Redis transaction, script or command with several keys that cannot run isolated on one
-        /// member. Without it, such a request runs key by key. That happens in a region with more members than its
-        /// `replicationFactor`, unless the keys share a hash tag.
-        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-        pub strict_isolation: bool,
+        /// member. That happens in a region with more members than its `replicationFactor`, unless the keys share a hash tag.
+        /// The default is true. With false, such a request runs key by key.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub strict_isolation: Option<bool>,
+        /// Run the requests that promise one winner, such as `SET NX`, `WATCH` and pops, although several clients can then win.
+        /// The default is false: a store with more than one member refuses them.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub allow_multiple_winners: Option<bool>,
         /// The password that clients must send: with `AUTH` over the Redis protocol, as `Authorization: Bearer` over HTTP and gRPC.
         /// By default the operator generates it.
         #[serde(default)]
@@ -208,6 +214,20 @@ custom_resource! {
         tls,
         /// The client Service of each region.
         service,
+    }
+}
+
+impl GeoStoreSpec {
+    /// `strictIsolation`, with its default.
+    #[must_use]
+    pub fn has_strict_isolation(&self) -> bool {
+        self.strict_isolation.unwrap_or(true)
+    }
+
+    /// `allowMultipleWinners`, with its default.
+    #[must_use]
+    pub fn allows_multiple_winners(&self) -> bool {
+        self.allow_multiple_winners.unwrap_or(false)
     }
 }
 

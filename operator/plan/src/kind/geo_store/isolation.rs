@@ -1,11 +1,13 @@
-//! What keeps a GeoStore's Redis transactions isolated: the migration to hash tags, and the warning
-//! about regions that spread keys over members.
+//! What keeps a GeoStore's Redis transactions isolated: the migration to hash tags, the warning
+//! about regions that spread keys over members, and the consent to refusing what is not isolated.
 
 use quorate_api::geo_store::GeoStoreHashTags;
 use quorate_api::{GeoStore, GeoStoreSpec, GeoStoreStatus};
 use quorate_wire::geo_store::GeoStoreMemberStatus;
+use serde_json::Value;
 
 use super::regions::regions;
+use crate::Deletion;
 use crate::pool::View;
 
 /// Whether the topology lets members move keys.
@@ -61,7 +63,7 @@ pub(super) fn start_migration(
 
 /// A warning about the regions that would run some transactions and scripts without isolation.
 pub(super) fn warnings(resource: &GeoStore) -> Vec<String> {
-    if resource.spec.strict_isolation {
+    if resource.spec.has_strict_isolation() {
         return Vec::new();
     }
     let regions = regions(resource).into_iter();
@@ -75,4 +77,29 @@ pub(super) fn warnings(resource: &GeoStore) -> Vec<String> {
          without isolation; set spec.strictIsolation: true to refuse them",
         large.join(", ")
     )]
+}
+
+/// Before 0.7.0 a store refused nothing unless its spec said so.
+pub(super) fn convert_recorded_spec(spec: &mut Value) {
+    if spec["strictIsolation"].is_null() {
+        spec["strictIsolation"] = false.into();
+    }
+    spec["allowMultipleWinners"] = true.into();
+}
+
+/// The edits after which the members refuse commands that they ran before.
+pub(super) fn new_refusals(old: &GeoStoreSpec, new: &GeoStoreSpec) -> Vec<Deletion> {
+    let mut refusals = Vec::new();
+    if !old.has_strict_isolation() && new.has_strict_isolation() {
+        let effect = "Redis requests that cannot run isolated on one member are refused";
+        refusals
+            .push(Deletion::of_defaulted("spec.strictIsolation", effect).with_values(false, true));
+    }
+    if old.allows_multiple_winners() && !new.allows_multiple_winners() {
+        let effect = "a store with several members refuses SET NX, WATCH, pops and other requests that promise one winner";
+        refusals.push(
+            Deletion::of_defaulted("spec.allowMultipleWinners", effect).with_values(true, false),
+        );
+    }
+    refusals
 }

@@ -66,6 +66,10 @@ impl StatefulKind for GeoStores {
         regions::restore_status(resource, objects);
     }
 
+    fn convert_recorded_spec(spec: &mut Value) {
+        isolation::convert_recorded_spec(spec);
+    }
+
     fn validate(resource: &GeoStore, env: &Env) -> Result<ValidGeoStore, Vec<Invalid>> {
         validate(resource, env)
     }
@@ -76,12 +80,13 @@ impl StatefulKind for GeoStores {
 
     /// Members hand off their data before they leave.
     fn deletions(old: &GeoStore, new: &GeoStore) -> Vec<crate::Deletion> {
+        let refusals = isolation::new_refusals(&old.spec, &new.spec);
         let [old, new] = [old, new].map(|it| it.spec.regions.iter().map(|it| &it.name));
         let regions = crate::deletion::removed(old, new).map(|names| {
             let effect = format!("the volumes of these regions are deleted: {names}");
             crate::Deletion::of_defaulted("spec.regions", effect)
         });
-        Vec::from_iter(regions)
+        regions.into_iter().chain(refusals).collect()
     }
 
     fn pools(valid: &ValidGeoStore) -> Vec<Pool> {

@@ -106,8 +106,12 @@ fn config(valid: &ValidGeoStore, region: &Region) -> String {
         "divergenceObjectiveMs: {}",
         spec.divergence_objective_ms
     );
-    if spec.strict_isolation {
+    if spec.has_strict_isolation() {
         file.push_str("strictIsolation: true\n");
+    }
+    // Members of 0.6.0 refuse this setting, and run what it would refuse.
+    if !spec.allows_multiple_winners() {
+        file.push_str("singleWinner: true\n");
     }
     file
 }

@@ -6,7 +6,7 @@ mod scenario;
 
 use serde_json::json;
 
-use super::{GeoStore, GeoStores, Refusal, StatefulKind};
+use super::{GeoStores, Refusal, StatefulKind};
 use scenario::{Scenario, parse};
 
 /// A change to a scenario, for a row of a table.

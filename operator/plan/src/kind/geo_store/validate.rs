@@ -46,14 +46,6 @@ pub fn validate(resource: &GeoStore, env: &Env) -> Result<ValidGeoStore, Vec<Inv
         let path = format!("spec.regions[{index}].nodeSelector");
         errors.labels(&path, &region.node_selector);
     }
-    if (spec.member_service.is_some() || !spec.remote_regions.is_empty())
-        && spec.tls.is_issued_by_operator()
-    {
-        errors.add(
-            "spec.tls.issuer",
-            "gives each resource its own CA; a multi-cluster store needs certManager or secretName",
-        );
-    }
     check_endpoints(&spec.remote_regions, &mut errors);
     if let Some(peers) = &spec.remote_peers {
         check_peers("spec.remotePeers", peers, &mut errors);

@@ -85,3 +85,17 @@ fn a_region_beyond_its_replication_factor_is_strict_or_gets_a_warning() {
         assert_eq!(config.contains("strictIsolation"), is_strict);
     }
 }
+
+#[test]
+fn members_refuse_by_default_what_a_store_of_an_earlier_release_keeps_running() {
+    let refusals = |it: &Scenario| {
+        let config = it.desired().pools[0].program.config.clone();
+        ["strictIsolation: true", "singleWinner: true"].map(|line| config.contains(line))
+    };
+    let (new, mut old) = (Scenario::new(), Scenario::new());
+    assert_eq!(refusals(&new), [true, true]);
+    GeoStores::convert_recorded_spec(&mut old.resource["spec"]);
+    assert_eq!(refusals(&old), [false, false]);
+    let edit = GeoStores::deletions(&parse(old.resource), &parse(new.resource));
+    assert_eq!(edit.len(), 2, "{edit:?}");
+}
