@@ -1,10 +1,11 @@
 //! Test fixture: an empty `quorate up`, in which a test creates and deletes one resource named `demo` through the CLI.
 
+use std::path::Path;
 use std::sync::MutexGuard;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use quorate_testkit::Up;
+use quorate_testkit::{AdminClient, Credentials, Up};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -22,9 +23,19 @@ pub struct LocalHost {
 }
 
 impl LocalHost {
+    /// By default, clients are anonymous and use plaintext.
     pub fn start(kind: &'static str) -> Result<Self> {
+        Self::new(kind, Up::start)
+    }
+
+    /// Runs on the real defaults: a generated password and TLS.
+    pub fn start_secure(kind: &'static str) -> Result<Self> {
+        Self::new(kind, Up::start_secure)
+    }
+
+    fn new(kind: &'static str, start: fn(&Path, &Path, &[&str]) -> Result<Up>) -> Result<Self> {
         let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
-        let up = Up::start(
+        let up = start(
             &quorate(),
             &folder.path().join("state"),
             &["-f", &write_documents(folder.path(), &[placeholder()])?],
@@ -84,6 +95,14 @@ impl LocalHost {
 
     pub fn endpoints(&self) -> Result<Vec<String>> {
         self.up.endpoints(self.kind, "demo")
+    }
+
+    pub fn admin(&self) -> Result<AdminClient> {
+        self.up.admin(self.kind, "demo")
+    }
+
+    pub fn credentials(&self) -> Result<Credentials> {
+        self.up.credentials(self.kind, "demo")
     }
 
     /// Takes a backup, and returns its name.

@@ -2,16 +2,20 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod admin_client;
 mod authority;
 pub mod cache;
+mod client_commands;
 mod command;
 pub mod commit_log;
 mod crashes;
+mod credentials;
 mod fixture_case;
 pub mod geo_store;
 pub mod job_queue;
 pub mod kv_store;
 mod lab_workload;
+mod listener;
 mod load;
 mod maven;
 mod nameserver;
@@ -27,7 +31,10 @@ mod trust;
 mod up;
 mod workload;
 
+pub use admin_client::AdminClient;
 pub use authority::{Authority, certificates};
+pub use credentials::Credentials;
+pub use listener::{Listener, Stream};
 pub use load::{Expect, Load, is_soak};
 pub use maven::maven_libraries;
 pub use prometheus::{Prometheus, query_prometheus};

@@ -1,5 +1,6 @@
 //! Lets a test drive `quorate up` (the operator with local processes instead of pods) through the CLI, as a user would.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read;
 use std::net::IpAddr;
@@ -9,10 +10,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::{Crash, CrashFs, crashes, signal};
+use crate::{AdminClient, Crash, CrashFs, Credentials, crashes, signal};
+
+/// The variable for `up --insecure`. Older releases ignore it, but would refuse the flag.
+const INSECURE: &str = "QUORATE_INSECURE";
 
 /// One `quorate up` with its state folder. When dropped, it stops, and panics if a member has
 /// crashed, unless the test [expects](Up::expect_fatal_errors) that.
@@ -25,6 +30,8 @@ pub struct Up {
     child: Option<Child>,
     /// More environment variables, for [`Up::start_again`].
     pub env: Vec<(&'static str, String)>,
+    /// Whether clients are anonymous and use plaintext by default, for [`Up::start_again`].
+    pub is_insecure: bool,
     /// Reads `log` from this `Up`'s first line on, also after the test has deleted the folder.
     output: File,
     expects_fatal_errors: AtomicBool,
@@ -41,8 +48,18 @@ pub struct Member {
 }
 
 impl Up {
-    /// Starts `quorate up` with these arguments on a state folder; its output goes to a file beside that.
+    /// Starts `quorate up --insecure` with these arguments on a state folder; its output goes to a
+    /// file beside that. Admin and peer ports still require mutual TLS.
     pub fn start(quorate: &Path, state: &Path, arguments: &[&str]) -> Result<Self> {
+        Self::new(quorate, state, arguments, true)
+    }
+
+    /// Like [`Up::start`], but with the real defaults: a generated password and TLS.
+    pub fn start_secure(quorate: &Path, state: &Path, arguments: &[&str]) -> Result<Self> {
+        Self::new(quorate, state, arguments, false)
+    }
+
+    fn new(quorate: &Path, state: &Path, arguments: &[&str], is_insecure: bool) -> Result<Self> {
         let arguments = arguments.iter().map(|a| (*a).to_owned()).collect();
         let log = state.with_extension("log");
         let mut output = File::options()
@@ -58,6 +75,7 @@ impl Up {
             arguments,
             child: None,
             env: Vec::new(),
+            is_insecure,
             output,
             expects_fatal_errors: AtomicBool::new(false),
         };
@@ -72,6 +90,8 @@ impl Up {
         let child = Command::new(&self.quorate)
             .arg("up")
             .args(&self.arguments)
+            .env_remove(INSECURE)
+            .envs(self.is_insecure.then_some((INSECURE, "true")))
             .envs(self.env.clone())
             .env("QUORATE_STATE_DIR", &self.state)
             .stdin(Stdio::null())
@@ -125,6 +145,37 @@ impl Up {
         Ok(serde_json::from_str(
             &self.run(&["get", kind, name, "-o", "json"])?,
         )?)
+    }
+
+    /// The decoded entries of a Secret.
+    pub fn secret(&self, name: &str) -> Result<BTreeMap<String, String>> {
+        let data = self.get("secret", name)?["data"].take();
+        let data: BTreeMap<String, String> = serde_json::from_value(data)?;
+        let decode = |(key, text)| Ok((key, String::from_utf8(BASE64_STANDARD.decode(text)?)?));
+        data.into_iter().map(decode).collect()
+    }
+
+    /// A client of the admin ports of a resource whose certificate the operator has issued.
+    pub fn admin(&self, kind: &str, name: &str) -> Result<AdminClient> {
+        let resource = self.get(kind, name)?;
+        let secret = resource["status"]["tls"]["active"]["secretName"].as_str();
+        AdminClient::new(&self.secret(secret.context("the status names no TLS Secret")?)?)
+    }
+
+    /// The CA and the login of a resource's binding. The CA is saved beside the state folder.
+    pub fn credentials(&self, kind: &str, name: &str) -> Result<Credentials> {
+        let resource = self.get(kind, name)?;
+        let secret = resource["status"]["binding"]["name"].as_str();
+        let secret = secret.context("the status names no binding")?;
+        let mut binding = self.secret(secret)?;
+        let file = self.state.with_extension(format!("{secret}.crt"));
+        let ca = binding.get("ca.crt");
+        let ca_file = ca.map(|pem| std::fs::write(&file, pem).map(|()| file));
+        Ok(Credentials {
+            ca_file: ca_file.transpose()?,
+            username: binding.remove("username"),
+            password: binding.remove("password"),
+        })
     }
 
     fn pods(&self) -> Result<Vec<Value>> {
