@@ -10,11 +10,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use quorate_kind_clients::commit_log::client::Client as KafkaClient;
 use quorate_kind_clients::commit_log::tls::TlsConfig;
 use quorate_net_client::dialer::{Dialer, Dialing, Stream};
 use quorate_net_client::http::{Client as HttpClient, request};
 use quorate_resource_client::Member;
+use quorate_testkit::Listener;
 use serde_json::Value;
 
 use super::Resource;
@@ -110,11 +112,8 @@ impl<'a> Client<'a> {
         let members = self.resource.members()?;
         let mut member = self.pick(&members)?;
         let mut path = path.to_owned();
-        let bearer = self
-            .binding
-            .get("password")
-            .map(|it| format!("Bearer {it}"));
-        let mut headers = Vec::from_iter(bearer.as_deref().map(|it| ("authorization", it)));
+        let login = self.authorization();
+        let mut headers = Vec::from_iter(login.as_deref().map(|it| ("authorization", it)));
         if body.starts_with('{') {
             headers.push(("content-type", "application/json"));
         }
@@ -172,6 +171,24 @@ impl<'a> Client<'a> {
         Ok(host.block_on(async { client.with_dialer(dialer) }))
     }
 
+    /// A named port of a member, with the binding's CA.
+    pub fn listener(&self, member: &Member, port: &str) -> Result<Listener> {
+        Ok(Listener {
+            address: address(member, port)?,
+            ca: self.binding.get("ca.crt").cloned(),
+            server_name: self.server_name(member),
+        })
+    }
+
+    fn authorization(&self) -> Option<String> {
+        let password = self.binding.get("password")?;
+        if self.resource.kind.name != "CommitLog" {
+            return Some(format!("Bearer {password}"));
+        }
+        let login = format!("{}:{password}", self.binding.get("username")?);
+        Some(format!("Basic {}", BASE64_STANDARD.encode(login)))
+    }
+
     fn pick<'m>(&self, members: &'m [Member]) -> Result<&'m Member> {
         let candidates = members.iter().filter(|it| match &self.member {
             Some(name) => it.name == *name,
@@ -192,6 +209,29 @@ impl<'a> Client<'a> {
 pub(super) fn address(member: &Member, port: &str) -> Result<SocketAddr> {
     let address = member.ip.zip(member.port(port)).map(SocketAddr::from);
     address.with_context(|| format!("{} has no address for {port}", member.name))
+}
+
+/// Sends a signed request. Returns whether it succeeded, and the response or curl's error.
+pub(super) fn call_dynamodb(
+    listener: &Listener,
+    password: Option<&str>,
+    operation: &str,
+    body: &str,
+) -> Result<(bool, String)> {
+    let options = [
+        "--fail-with-body",
+        "--aws-sigv4",
+        "aws:amz:us-east-1:dynamodb",
+        "-u",
+        &format!("password:{}", password.unwrap_or("unused")),
+        "-H",
+        &format!("X-Amz-Target: DynamoDB_20120810.{operation}"),
+        "-H",
+        "Content-Type: application/x-amz-json-1.0",
+    ];
+    let output = listener.curl("/", &options, Some(body.as_bytes()))?;
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    Ok((output.status.success(), text))
 }
 
 /// Resolves the names that brokers advertise, which this machine's resolver does not know.

@@ -1,20 +1,20 @@
-//! Tries a password on every member, in every protocol that a binding offers.
+//! Tries a password on every member, in every protocol that it serves.
 //!
 //! Each attempt returns whether it was served. Only the protocol's own refusal of credentials
 //! counts as not served. Anything else, such as a timeout, is an error.
 
-use std::io::{ErrorKind, Read, Write};
-use std::net::{SocketAddr, TcpStream};
-use std::process::Command;
-use std::time::Duration;
+use std::io::{BufRead, BufReader, ErrorKind, Read};
 
 use anyhow::{Context, Result, bail, ensure};
 use quorate_kafka::ErrorCode;
+use quorate_resource_client::Member;
+use quorate_testkit::Listener;
 
-use super::client::Unauthorized;
+use super::client::{Unauthorized, call_dynamodb};
 use super::{Client, Resource};
 
-const TIMEOUT: Duration = Duration::from_secs(30);
+/// Tries a password, or none, on one port.
+pub(super) type Attempt = fn(&Listener, Option<&str>) -> Result<bool>;
 
 impl Client<'_> {
     /// Whether the kind's main protocol accepts the client's credentials.
@@ -28,10 +28,30 @@ impl Client<'_> {
             Err(error) => Err(error),
         }
     }
+
+    /// Whether each client port of a member accepts the client's password.
+    fn try_ports(&self, member: &Member) -> Vec<Result<bool>> {
+        let kind = self.resource.kind.name;
+        let password = self.binding.get("password").map(String::as_str);
+        let mut results = Vec::new();
+        // The raw attempts have no user name, which a CommitLog needs.
+        let has_user = kind == "CommitLog" && password.is_some();
+        if kind != "CommitLog" || has_user {
+            results.push(self.through(&member.name).is_served());
+        }
+        for port in member.ports.keys().filter(|_| !has_user) {
+            if let Some(attempt) = attempt_for(kind, port) {
+                let result = self.listener(member, port);
+                let result = result.and_then(|listener| attempt(&listener, password));
+                results.push(result.with_context(|| port.clone()));
+            }
+        }
+        results
+    }
 }
 
 impl Resource<'_> {
-    /// Checks a login without TLS. `None` is an anonymous client.
+    /// Checks a login, over TLS if the binding has a CA. `None` is an anonymous client.
     pub fn expect_login(&self, password: Option<&str>, is_served: bool) -> Result<()> {
         let mut client = self.client()?;
         client.binding.remove("password");
@@ -39,21 +59,7 @@ impl Resource<'_> {
             .binding
             .extend(password.map(|it| ("password".into(), it.into())));
         for member in self.members()? {
-            let ip = member.ip.context("a member has no address")?;
-            let main = match (self.kind.name, password) {
-                ("CommitLog", None) => anonymous_kafka((ip, member.ports["client"]).into()),
-                _ => client.through(&member.name).is_served(),
-            };
-            let mut results = vec![main];
-            if let Some(port) = client.binding.get("redis-port") {
-                results.push(redis(SocketAddr::new(ip, port.parse()?), password));
-            }
-            if let Some(port) = member.port("etcd") {
-                results.push(etcd(SocketAddr::new(ip, port), password));
-            }
-            if let Some(port) = member.port("dynamodb") {
-                results.push(dynamodb(SocketAddr::new(ip, port), password));
-            }
+            let results = client.try_ports(&member);
             ensure!(
                 results
                     .iter()
@@ -66,18 +72,35 @@ impl Resource<'_> {
     }
 }
 
-fn send(address: SocketAddr, request: &[u8]) -> Result<TcpStream> {
-    let mut stream = TcpStream::connect_timeout(&address, TIMEOUT)?;
-    stream.set_read_timeout(Some(TIMEOUT))?;
-    stream.write_all(request)?;
-    Ok(stream)
+/// The protocol of a named port. `None` if the port is not for clients.
+pub(super) fn attempt_for(kind: &str, port: &str) -> Option<Attempt> {
+    match (kind, port) {
+        ("CommitLog", "client") => Some(|listener, _| anonymous_kafka(listener)),
+        ("Cache", "client" | "sentinel") | (_, "redis") => Some(redis),
+        (_, "client" | "http") => Some(http),
+        (_, "etcd") => Some(etcd),
+        (_, "dynamodb") => Some(dynamodb),
+        _ => None,
+    }
+}
+
+/// Requests an unknown path, so 404 means that every check has passed.
+fn http(listener: &Listener, password: Option<&str>) -> Result<bool> {
+    let mut options = vec!["-w", "\n%{http_code}"];
+    options.extend(password.into_iter().flat_map(|it| ["--oauth2-bearer", it]));
+    let output = listener.curl("/unknown", &options, None)?;
+    match output.stdout.rsplit(|byte| *byte == b'\n').next() {
+        Some(b"404") => Ok(true),
+        Some(b"401") => Ok(false),
+        _ => bail!("{output:?}"),
+    }
 }
 
 /// A broker refuses by closing the connection, which a Kafka client would retry for a minute.
-fn anonymous_kafka(address: SocketAddr) -> Result<bool> {
+fn anonymous_kafka(listener: &Listener) -> Result<bool> {
     // Metadata v1 for no topics.
     let request = [0, 0, 0, 14, 0, 3, 0, 1, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0];
-    match send(address, &request)?.read_exact(&mut [0; 8]) {
+    match listener.send(&request)?.read_exact(&mut [0; 8]) {
         Ok(()) => Ok(true),
         Err(error)
             if matches!(
@@ -87,18 +110,19 @@ fn anonymous_kafka(address: SocketAddr) -> Result<bool> {
         {
             // A broker that is stopping closes connections too. ApiVersions v0 needs no login.
             let request = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 0, 0];
-            send(address, &request)?.read_exact(&mut [0; 8])?;
+            listener.send(&request)?.read_exact(&mut [0; 8])?;
             Ok(false)
         }
         Err(error) => Err(error.into()),
     }
 }
 
-fn redis(address: SocketAddr, password: Option<&str>) -> Result<bool> {
+fn redis(listener: &Listener, password: Option<&str>) -> Result<bool> {
     let login = password.map(|it| format!("AUTH default {it}\r\n"));
-    let request = login.unwrap_or_default() + "PING\r\nQUIT\r\n";
-    let mut reply = String::new();
-    send(address, request.as_bytes())?.read_to_string(&mut reply)?;
+    let request = login.unwrap_or_default() + "PING\r\n";
+    let lines = BufReader::new(listener.send(request.as_bytes())?).lines();
+    let replies = lines.take(request.lines().count());
+    let reply = replies.collect::<Result<Vec<_>, _>>()?.concat();
     let refusal = if password.is_some() {
         "-WRONGPASS"
     } else {
@@ -110,55 +134,32 @@ fn redis(address: SocketAddr, password: Option<&str>) -> Result<bool> {
     Ok(is_served)
 }
 
-fn dynamodb(address: SocketAddr, password: Option<&str>) -> Result<bool> {
-    let output = Command::new("curl")
-        .args(["-s", "--noproxy", "*", "-m", "30", "-d", "{}"])
-        .args(["--aws-sigv4", "aws:amz:us-east-1:dynamodb"])
-        .args(["-u", &format!("password:{}", password.unwrap_or("unused"))])
-        .args(["-H", "X-Amz-Target: DynamoDB_20120810.ListTables"])
-        .args(["-H", "Content-Type: application/x-amz-json-1.0"])
-        .arg(format!("http://{address}/"))
-        .output()?;
-    let reply = String::from_utf8_lossy(&output.stdout);
+fn dynamodb(listener: &Listener, password: Option<&str>) -> Result<bool> {
+    let (_, reply) = call_dynamodb(listener, password, "ListTables", "{}")?;
     let is_served = reply.contains("TableNames");
     let is_refused = reply.contains("InvalidSignatureException");
-    ensure!(
-        is_served || is_refused,
-        "curl ended with {}: {reply}",
-        output.status
-    );
+    ensure!(is_served || is_refused, "{reply}");
     Ok(is_served)
 }
 
 /// Logs in as `root`, and reads a key with the token.
-fn etcd(address: SocketAddr, password: Option<&str>) -> Result<bool> {
+fn etcd(listener: &Listener, password: Option<&str>) -> Result<bool> {
     // The response, or `None` if the status has this message of etcd's.
     let call = |method: &str, token: &str, message: &[u8], refusal: &str| {
         let headers = tempfile::NamedTempFile::new()?;
-        let mut body = tempfile::NamedTempFile::new()?;
-        body.write_all(&[&[0, 0, 0, 0, u8::try_from(message.len())?], message].concat())?;
-        let output = Command::new("curl")
-            .args([
-                "-s",
-                "--noproxy",
-                "*",
-                "-m",
-                "30",
-                "--http2-prior-knowledge",
-            ])
-            .args([
-                "-H",
-                "content-type: application/grpc",
-                "-H",
-                &format!("token:{token}"),
-            ])
-            .arg("--dump-header")
-            .arg(headers.path())
-            .args(["--data-binary", &format!("@{}", body.path().display())])
-            .arg(format!("http://{address}/etcdserverpb.{method}"))
-            .output()?;
+        let body = [&[0, 0, 0, 0, u8::try_from(message.len())?], message].concat();
+        let options = [
+            "--http2-prior-knowledge",
+            "-H",
+            "content-type: application/grpc",
+            "-H",
+            &format!("token:{token}"),
+            "--dump-header",
+            &headers.path().to_string_lossy(),
+        ];
+        let output = listener.curl(&format!("/etcdserverpb.{method}"), &options, Some(&body))?;
         let headers = std::fs::read_to_string(headers.path())?.replace("%20", " ");
-        if !output.stdout.is_empty() {
+        if headers.contains("grpc-status: 0") {
             Ok(Some(output.stdout))
         } else if headers.contains(refusal) {
             Ok(None)
@@ -189,14 +190,18 @@ fn etcd(address: SocketAddr, password: Option<&str>) -> Result<bool> {
 
 #[test]
 fn a_connection_that_closes_without_a_response_is_not_a_refusal() -> Result<()> {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0")?;
-    let address = listener.local_addr()?;
-    std::thread::spawn(move || listener.incoming().for_each(drop));
+    let server = std::net::TcpListener::bind("127.0.0.1:0")?;
+    let listener = Listener {
+        address: server.local_addr()?,
+        ca: None,
+        server_name: "localhost".into(),
+    };
+    std::thread::spawn(move || server.incoming().for_each(drop));
     for password in [None, Some("wrong")] {
-        for attempt in [redis, etcd, dynamodb] {
-            ensure!(attempt(address, password).is_err());
+        for attempt in [http, redis, etcd, dynamodb] {
+            ensure!(attempt(&listener, password).is_err());
         }
     }
-    ensure!(anonymous_kafka(address).is_err());
+    ensure!(anonymous_kafka(&listener).is_err());
     Ok(())
 }

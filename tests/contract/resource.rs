@@ -123,27 +123,6 @@ impl<'a> Resource<'a> {
         })
     }
 
-    /// Writes the Secret `NAME-auth`, and returns the patch of the spec that requires its password.
-    pub fn set_password(&self, password: &str) -> Result<Value> {
-        let auth = self.kind.auth.context("the kind has no spec.auth")?;
-        let secret = format!("{}-auth", self.name);
-        let (entries, auth) = auth(&secret, password);
-        self.host.set_secret(&secret, &entries)?;
-        Ok(json!({ "auth": auth }))
-    }
-
-    /// The patch of the spec that turns on TLS and a password, as far as the kind has them.
-    pub fn secure_spec(&self) -> Result<Value> {
-        let mut patch = match self.kind.auth {
-            Some(_) => self.set_password("first-password")?,
-            None => json!({}),
-        };
-        if self.kind.data.is_some() {
-            patch["tls"] = json!({ "issuer": "Operator" });
-        }
-        Ok(patch)
-    }
-
     /// A client with what the published binding holds now.
     pub fn client(&self) -> Result<Client<'a>> {
         if self.kind.data.is_none() {

@@ -23,7 +23,7 @@ fn the_contract_holds() -> Result<()> {
 }
 
 fn run(cell: Cell) -> Result<()> {
-    let local = LocalHost::start(cell.kind.name)?;
+    let local = LocalHost::start_secure(cell.kind.name)?;
     let mut host = Host::local(local.up, &local.folder.path().join("state"))?;
     cell.run(&mut host)
 }

@@ -7,11 +7,8 @@ use super::{Data, Kind, Size, shared_password};
 pub const KIND: Kind = Kind {
     name: "Cache",
     spec: |_, size| match size {
-        Size::Sole => json!({ "memory": "64Mi", "persistence": {} }),
-        Size::Replicated => json!({
-            "memory": "64Mi", "mode": "Cluster", "shards": 1, "replicas": 2,
-            "replication": { "acknowledge": "Replica" },
-        }),
+        Size::Sole => json!({ "memory": "64Mi" }),
+        Size::Replicated => json!({ "memory": "64Mi", "mode": "Cluster", "shards": 1 }),
     },
     dependency: None,
     http_port: "http",

@@ -19,11 +19,12 @@ fn run(host: &mut Host, kind: &'static Kind) -> Result<()> {
     check_operations(sole)?;
 
     let replicated = Resource::new(host, kind, "replicated");
-    replicated.create(Size::Replicated, &replicated.secure_spec()?)?;
+    replicated.create(Size::Replicated, &json!({}))?;
     check_operations(replicated)?;
     if kind.data.is_some() {
-        let client = replicated.client()?.with("password", "wrong");
-        ensure!(!client.is_served()?, "a wrong password is accepted");
+        let password = &replicated.client()?.binding["password"];
+        replicated.expect_login(Some(password), true)?;
+        replicated.expect_login(Some("wrong"), false)?;
     }
     Ok(())
 }

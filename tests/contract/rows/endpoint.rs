@@ -16,7 +16,7 @@ pub const ROW: Row = Row {
 
 fn run(host: &mut Host, kind: &'static Kind) -> Result<()> {
     let store = Resource::new(host, kind, "demo");
-    store.create(Size::Sole, &json!({ "tls": { "issuer": "Operator" } }))?;
+    store.create(Size::Sole, &json!({}))?;
     let before = store.get()?["status"]["endpoints"].take();
     store.patch(&json!({ "logging": { "filter": "warn" } }))?;
     store.wait_settled()?;

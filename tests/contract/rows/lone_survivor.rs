@@ -52,9 +52,12 @@ fn lose_quorum(host: &mut Host, kind: &'static Kind) -> Result<()> {
     match kind.name {
         "Cache" => {
             // The survivor has the keys only in memory.
-            survive(demo, &json!({ "mode": "Replicated", "shards": null }))?;
+            let volatile = json!({
+                "mode": "Replicated", "shards": null, "persistence": { "enabled": false },
+            });
+            survive(demo, &volatile)?;
             // The fourth to sixth members do not vote, and keep their keys too.
-            survive(second, &json!({ "shards": 2, "persistence": {} }))
+            survive(second, &json!({ "shards": 2 }))
         }
         "StreamProcessor" => {
             survive(demo, &shared_checkpoints())?;

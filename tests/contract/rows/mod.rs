@@ -13,12 +13,14 @@ mod recovery;
 mod refusals;
 mod restore;
 mod slow;
+mod strangers;
 mod tls;
 
 use super::Row;
 
 pub static ROWS: &[Row] = &[
     basic::ROW,
+    strangers::ROW,
     lost_volume::ROW,
     lone_survivor::QUORUM,
     lone_survivor::DAMAGED_LOG,

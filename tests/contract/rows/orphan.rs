@@ -21,9 +21,9 @@ const OWNED_TYPES: &str = "sts,deploy,svc,cm,secret,sa,netpol,pdb,pvc";
 
 fn run(host: &mut Host, kind: &'static Kind) -> Result<()> {
     let resource = Resource::new(host, kind, NAME);
-    let spec = resource.secure_spec()?;
+    let spec = json!({});
     resource.create(Size::Replicated, &spec)?;
-    // It keeps the first CA and token.
+    // It keeps the first CA and password.
     let client = resource.client()?;
     if kind.data.is_some() {
         client.write("kept")?;

@@ -45,7 +45,7 @@ const PASSWORDS: [&str; 4] = [
 fn change(host: &mut Host, kind: &'static Kind) -> Result<()> {
     let store = store(host, kind);
     store.create(Size::Replicated, &set_password(store, PASSWORDS[0])?)?;
-    create_processor(store)?;
+    create_processor(store, &json!({ "commitLog": { "generateUser": false } }))?;
     let bound = bind(store)?;
     let pods = uids(store)?;
     rotate(store, 1)?;
@@ -129,14 +129,16 @@ fn cap(host: &mut Host, kind: &'static Kind) -> Result<()> {
 fn turn_on(host: &mut Host, kind: &'static Kind) -> Result<()> {
     let store = store(host, kind);
     let password = PASSWORDS[0];
-    store.create(Size::Replicated, &json!({}))?;
-    create_processor(store)?;
+    store.create(Size::Replicated, &json!({ "auth": { "anonymous": true } }))?;
+    create_processor(store, &json!({}))?;
     let bound = BoundApp::create(store)?;
     let anonymous = store.client()?;
     let pods = uids(store)?;
     pause(bound)?;
 
-    store.patch(&set_password(store, password)?)?;
+    let mut patch = set_password(store, password)?;
+    patch["auth"]["anonymous"] = Value::Null;
+    store.patch(&patch)?;
     store.wait_reason("AnonymousAccess", "True", "WaitingForMembers")?;
     let mut refusal = None;
     wait("the binding has the password", || {
@@ -185,7 +187,7 @@ fn set_password(store: Resource<'_>, password: &str) -> Result<Value> {
         return Ok(json!({}));
     };
     let (mut entries, auth) = auth("login", password);
-    // A StreamProcessor logs in as the super user.
+    // The StreamProcessor of the row `password` logs in as the super user.
     if let Some(admin) = entries.get_mut("admin") {
         *admin = json!(format!("{password}-of-admin"));
     }
@@ -219,11 +221,11 @@ fn processor(store: Resource<'_>) -> Option<Resource<'_>> {
         .then(|| Resource::new(store.host, kinds::named("StreamProcessor"), "job"))
 }
 
-fn create_processor(store: Resource<'_>) -> Result<()> {
+fn create_processor(store: Resource<'_>, patch: &Value) -> Result<()> {
     let Some(processor) = processor(store) else {
         return Ok(());
     };
-    processor.create(Size::Sole, &json!({}))?;
+    processor.create(Size::Sole, patch)?;
     processor.client()?.write("start")
 }
 

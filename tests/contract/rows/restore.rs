@@ -29,10 +29,7 @@ fn settings(kind: &Kind) -> (Value, &'static [&'static str]) {
             json!({ "limits": { "maxKeyBytes": 8000 } }),
             &["limits.maxKeyBytes was 8000"],
         ),
-        "Cache" => (
-            json!({ "memory": "500Mi", "eviction": "NoEviction" }),
-            &["memory was 500Mi", "eviction was NoEviction"],
-        ),
+        "Cache" => (json!({ "memory": "500Mi" }), &["memory was 500Mi"]),
         "CommitLog" => (
             json!({ "topics": { "retentionMs": 31_536_000_000_u64 } }),
             &["topics.retentionMs was 31536000000"],
@@ -74,15 +71,10 @@ fn run(host: &mut Host, kind: &'static Kind) -> Result<()> {
     };
     let mut manifest = bare.manifest(Size::Sole, &json!({}));
     let usual = std::mem::replace(&mut manifest["spec"], source(&backup));
-    match kind.name {
-        // The CRD admits no `restoreFrom` without it.
-        "Cache" => manifest["spec"]["persistence"] = json!({}),
-        "StreamProcessor" => {
-            for field in ["sql", "commitLog"] {
-                settings[field] = usual[field].clone();
-            }
+    if kind.name == "StreamProcessor" {
+        for field in ["sql", "commitLog"] {
+            settings[field] = usual[field].clone();
         }
-        _ => {}
     }
     host.apply(&manifest)?;
     if causes.is_empty() {

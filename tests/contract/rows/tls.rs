@@ -1,10 +1,10 @@
-//! TLS is turned on, or its issuer changes, on a running resource.
+//! TLS is turned on for clients, or its issuer changes, on a running resource.
 
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quorate_testkit::Authority;
+use quorate_testkit::{Authority, condition};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -38,8 +38,13 @@ const REQUEST_INTERVAL: Duration = Duration::from_millis(500);
 /// A request may reach a member that is stopping, or meet a failover.
 const MAX_ATTEMPTS: usize = 10;
 
-fn operator_issuer() -> Value {
-    json!({ "tls": { "issuer": "Operator", "secretName": null } })
+fn plaintext() -> Value {
+    json!({ "tls": { "clients": "Plaintext" } })
+}
+
+/// Omitting `clients` would not do, because that never locks a running resource's clients out.
+fn client_tls() -> Value {
+    json!({ "tls": { "clients": "Tls", "secretName": null } })
 }
 
 /// Writes a Secret from a new CA, and returns the patch of the spec that uses it.
@@ -71,18 +76,17 @@ fn own_issuer(store: Resource<'_>) -> Result<Value> {
 
 fn turn_on(host: &mut Host, kind: &'static Kind) -> Result<()> {
     let store = Resource::new(host, kind, "demo");
-    store.create(Size::Replicated, &json!({}))?;
-    change(store, &operator_issuer())?;
-    change_dependency(store, |_| Ok(operator_issuer()))
+    if let Some(dependency) = store.dependency() {
+        dependency.create(Size::Sole, &plaintext())?;
+    }
+    store.create(Size::Replicated, &plaintext())?;
+    change(store, &client_tls())?;
+    change_dependency(store, |_| Ok(client_tls()))
 }
 
 fn change_issuer(host: &mut Host, kind: &'static Kind) -> Result<()> {
     let store = Resource::new(host, kind, "demo");
-    let spec = json!({ "tls": { "issuer": "Operator" } });
-    if let Some(dependency) = store.dependency() {
-        dependency.create(Size::Sole, &spec)?;
-    }
-    store.create(Size::Replicated, &spec)?;
+    store.create(Size::Replicated, &json!({}))?;
     let old = store.get()?["status"]["tls"]["active"]["secretName"].take();
     let old = old.as_str().context("no status.tls")?;
     change(store, &own_issuer(store)?)?;
@@ -133,12 +137,14 @@ fn change_dependency(store: Resource<'_>, patch: fn(Resource<'_>) -> Result<Valu
 /// a revert.
 fn interrupt(host: &mut Host, kind: &'static Kind) -> Result<()> {
     let store = Resource::new(host, kind, "demo");
-    store.create(Size::Sole, &json!({ "clientOverlapSeconds": 1 }))?;
-    store.patch(&json!({ "tls": { "secretName": "missing" } }))?;
+    let mut spec = plaintext();
+    spec["clientOverlapSeconds"] = json!(1);
+    store.create(Size::Sole, &spec)?;
+    store.patch(&json!({ "tls": { "clients": "Tls", "secretName": "missing" } }))?;
     store.wait_reason("Degraded", "True", "BadCertificates")?;
     retry(|| store.client()?.write("before"))?;
     store.annotate("quorate.dev/hold-tls-phase", "Switching")?;
-    store.patch(&operator_issuer())?;
+    store.patch(&client_tls())?;
     kill_operator_in(host, kind, "Accepting")?;
     kill_operator_in(host, kind, "Switching")?;
 
@@ -146,7 +152,7 @@ fn interrupt(host: &mut Host, kind: &'static Kind) -> Result<()> {
     wait_for_message(store, "held by the annotation")?;
     let secured = store.client()?.binding;
     ensure!(secured.contains_key("ca.crt"));
-    store.patch(&json!({ "tls": null }))?;
+    store.patch(&plaintext())?;
     store.annotate("quorate.dev/hold-tls-phase", "Accepting")?;
     kill_operator_in(host, kind, "Closing")?;
 
@@ -156,7 +162,7 @@ fn interrupt(host: &mut Host, kind: &'static Kind) -> Result<()> {
 
     pause(BoundApp::create(store)?.app)?;
     store.annotate("quorate.dev/hold-tls-phase", "")?;
-    store.patch(&operator_issuer())?;
+    store.patch(&client_tls())?;
     store.wait_settled()?;
     let events = json!(store.events()?).to_string();
     ensure!(events.contains("WebApp shop must restart"), "{events}");
@@ -164,7 +170,18 @@ fn interrupt(host: &mut Host, kind: &'static Kind) -> Result<()> {
 }
 
 fn kill_operator_in(host: &mut Host, kind: &'static Kind, phase: &str) -> Result<()> {
-    Resource::new(host, kind, "demo").wait_reason("PlaintextAccess", "True", phase)?;
+    wait(&format!("the phase is {phase}"), || {
+        let resource = host.get(kind.name, "demo")?;
+        let status = &resource["status"];
+        // Plaintext that the spec asks for is not reported.
+        let expected = (resource["spec"]["tls"]["clients"] == "Tls").then_some(phase);
+        let reported = condition(&resource, "PlaintextAccess").map(|(_, reason, _)| reason);
+        ensure!(
+            status["tls"]["phase"] == phase && reported == expected,
+            "{status}"
+        );
+        Ok(())
+    })?;
     let up = host.up.as_mut().context("not on processes")?;
     up.stop(Signal::KILL, Duration::from_secs(60))?;
     up.start_again()?;

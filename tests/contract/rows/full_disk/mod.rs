@@ -180,6 +180,10 @@ fn check_snapshots(sole: Resource<'_>) -> Result<()> {
 fn create(resource: Resource<'_>, size: Size) -> Result<Volumes> {
     let spec = match (resource.kind.name, size) {
         ("RateLimiter", _) | ("Cache", Size::Replicated) => json!({}),
+        ("Cache", Size::Sole) => json!({
+            "persistence": { "appendOnly": false },
+            "backup": { "volume": volume() },
+        }),
         _ => json!({ "backup": { "volume": volume() } }),
     };
     resource.create(size, &spec)?;

@@ -1,7 +1,5 @@
 //! What clients start before the disks fill, and finish afterwards.
 
-use std::net::SocketAddr;
-
 use anyhow::{Context, Result, ensure};
 use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::{
@@ -10,9 +8,9 @@ use quorate_kafka::apis::{
 };
 use quorate_kind_clients::commit_log::client::Client as KafkaClient;
 use quorate_kind_clients::commit_log::producer::Producer;
-use quorate_net_client::http::{Client as HttpClient, request};
 use serde_json::{Value, json};
 
+use crate::contract::client::call_dynamodb;
 use crate::contract::{Client, Resource, wait};
 
 const VALUE_BYTES: usize = 256 << 10;
@@ -169,7 +167,7 @@ impl<'a> Work<'a> {
 
     fn check_writes(&self) -> Result<()> {
         let client = &self.client;
-        if !self.has_bulk() && self.kind != "JobQueue" {
+        if matches!(self.kind, "RateLimiter" | "StreamProcessor") {
             return wait("writes continue", || client.write("during"));
         }
         wait("writes are refused", || {
@@ -206,25 +204,10 @@ fn wait_job(client: &Client<'_>, path: &str, state: &str) -> Result<()> {
 fn dynamodb(client: &Client<'_>, operation: &str, mut body: Value) -> Result<String> {
     body["TableName"] = json!("bulk");
     let member = client.resource.members()?.remove(0);
-    let address = member.ip.zip(member.port("dynamodb"));
-    let url = format!(
-        "http://{}/",
-        SocketAddr::from(address.context("no address")?)
-    );
-    let target = format!("DynamoDB_20120810.{operation}");
-    let headers = [
-        ("x-amz-target", &*target),
-        ("content-type", "application/x-amz-json-1.0"),
-    ];
-    let http = HttpClient::new(None, 0)?;
-    let response = client.resource.host.block_on(http.send(request(
-        "POST",
-        &url,
-        &headers,
-        body.to_string(),
-    )?))?;
-    let text = String::from_utf8_lossy(response.body()).into_owned();
-    ensure!(response.status().is_success(), "{operation}: {text}");
+    let listener = client.listener(&member, "dynamodb")?;
+    let password = client.binding.get("password").map(String::as_str);
+    let (is_ok, text) = call_dynamodb(&listener, password, operation, &body.to_string())?;
+    ensure!(is_ok, "{operation}: {text}");
     Ok(text)
 }
 

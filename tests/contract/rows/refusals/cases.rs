@@ -31,7 +31,7 @@ pub(super) fn of(kind: &str, dead_origin: SocketAddr) -> Vec<Case> {
         "KvStore" => vec![
             connections("client", "maxConnections"),
             connections("dynamodb", "maxConnections"),
-            pending_requests("PUT /kv/slow"),
+            unprotected(pending_requests("PUT /kv/slow")),
         ],
         "RaftCluster" => vec![
             connections("client", "maxConnections"),
@@ -40,15 +40,15 @@ pub(super) fn of(kind: &str, dead_origin: SocketAddr) -> Vec<Case> {
                 ..connections("etcd", "maxConnections")
             },
             full_sessions(),
-            alarm("nospace", "NOSPACE"),
-            alarm("corrupt", "CORRUPT"),
-            unfinished_import(),
+            unprotected(alarm("nospace", "NOSPACE")),
+            unprotected(alarm("corrupt", "CORRUPT")),
+            unprotected(unfinished_import()),
         ],
         "RateLimiter" => vec![
             connections("client", "maxConnections"),
             connections("redis", "maxConnections"),
-            pending_requests("POST /api/v1/check"),
-            full_counters(),
+            unprotected(pending_requests("POST /api/v1/check")),
+            unprotected(full_counters()),
         ],
         "StreamProcessor" => vec![Case {
             // Until its topic exists, the job has a problem of its own.
@@ -61,6 +61,13 @@ pub(super) fn of(kind: &str, dead_origin: SocketAddr) -> Vec<Case> {
         }],
         other => panic!("{other} has no cases"),
     }
+}
+
+/// For a case that writes its requests itself, without TLS or a login.
+fn unprotected(mut case: Case) -> Case {
+    case.spec["auth"] = json!({ "anonymous": true });
+    case.spec["tls"] = json!({ "clients": "Plaintext" });
+    case
 }
 
 fn action(run: impl Fn(&mut Subject<'_>) -> Result<()> + 'static) -> Action {
@@ -182,7 +189,7 @@ fn call_etcd(subject: &Subject<'_>, method: &str, path: &str, body: String) -> R
 }
 
 fn full_cache() -> Case {
-    let spec = json!({ "memory": "32Mi", "eviction": "NoEviction" });
+    let spec = json!({ "memory": "32Mi" });
     let cure = edit(json!({ "memory": "64Mi" }));
     Case {
         prepare: action(fill_cache),
@@ -192,7 +199,6 @@ fn full_cache() -> Case {
 
 /// The members restart with less memory than their keys need, and no client writes afterwards.
 fn shrunk_cache() -> Case {
-    let spec = json!({ "eviction": "NoEviction" });
     let cure = edit(json!({ "memory": "128Mi" }));
     Case {
         size: Size::Replicated,
@@ -201,7 +207,7 @@ fn shrunk_cache() -> Case {
             it.resource.patch(&json!({ "memory": "32Mi" }))?;
             it.resource.wait_settled()
         }),
-        ..case("shrunk", Cause::MemoryFull, spec, cure)
+        ..case("shrunk", Cause::MemoryFull, json!({}), cure)
     }
 }
 
