@@ -169,6 +169,7 @@ impl Harness {
             launcher: vec![itself, "__launch".into()],
             documents: dependency.into_iter().chain([resource]).collect(),
             allow_copy: false,
+            insecure: true,
         })?;
         Ok(Self {
             brief,

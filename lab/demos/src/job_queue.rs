@@ -8,7 +8,7 @@ mod sharing;
 use serde_json::json;
 
 use super::harness::{Demo, Kind, PlanDemo};
-use cluster::resource;
+use cluster::{resource, shared_by};
 
 pub(super) const KIND: Kind = Kind {
     name: "jobqueue",
@@ -24,18 +24,14 @@ pub(super) const KIND: Kind = Kind {
             name: "tenants",
             about: "a tenant is held to its quota, cannot see another's jobs, and is billed for its own",
             resource: || {
-                resource(
-                    json!({ "tenants": [{ "name": "red", "quota": { "cpu": 1 } }, { "name": "blue" }] }),
-                )
+                shared_by(json!([{ "name": "red", "quota": { "cpu": 1 } }, { "name": "blue" }]))
             },
             show: |harness| Box::pin(sharing::tenants(harness)),
         },
         Demo {
             name: "fair-share",
             about: "a tenant of weight 3 arrives behind a backlog, and gets three quarters of the cluster",
-            resource: || {
-                resource(json!({ "tenants": [{ "name": "red" }, { "name": "blue", "weight": 3 }] }))
-            },
+            resource: || shared_by(json!([{ "name": "red" }, { "name": "blue", "weight": 3 }])),
             show: |harness| Box::pin(sharing::fair_share(harness)),
         },
         Demo {

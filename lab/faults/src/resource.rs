@@ -61,6 +61,7 @@ impl ResourceInjector {
             "/{}",
             kind.replicas_path().with_context(unscalable)?.join("/")
         );
+        *resource = quorate_local::with_defaults(resource);
         let field = resource.pointer_mut(&pointer).with_context(unscalable)?;
         let size = field.as_i64().with_context(unscalable)? + i64::from(by);
         *field = size.into();

@@ -80,7 +80,7 @@ async fn remove_folder(path: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Deletes a resource, and its claims whatever its retention policy.
+/// Deletes a resource, and its claims and generated Secrets whatever its retention policy.
 pub(crate) async fn delete_resource(
     client: &ResourceClient,
     plural: &str,
@@ -116,11 +116,11 @@ pub(crate) async fn delete_resource(
         Ok(())
     })
     .await?;
-    for claim in owned("persistentvolumeclaims").await? {
-        let name = claim["metadata"]["name"]
-            .as_str()
-            .context("a claim has no name")?;
-        delete("persistentvolumeclaims", name).await?;
+    for retained in ["persistentvolumeclaims", "secrets"] {
+        for object in owned(retained).await? {
+            let name = object["metadata"]["name"].as_str();
+            delete(retained, name.context("an object has no name")?).await?;
+        }
     }
     Ok(())
 }

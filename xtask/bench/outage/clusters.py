@@ -89,7 +89,7 @@ class Quorate(Cluster):
         header = {"apiVersion": "quorate.dev/v1alpha1", "kind": self.name}
         manifest = header | {"metadata": {"name": "outage"}, "spec": KINDS[self.name][0]}
         (self.folder / "resource.json").write_text(json.dumps(manifest))
-        self.spawn("up", *self._cli, "up", "--no-console", "-f", "resource.json")
+        self.spawn("up", *self._cli, "up", "--insecure", "--no-console", "-f", "resource.json")
         eventually(self._check_ready)
         self.hosts = sorted(self._pids())
 

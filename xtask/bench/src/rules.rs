@@ -88,7 +88,7 @@ fn real_metrics(kind: &dyn AnyKind, example: &Path) -> Result<Vec<String>> {
     let resource = up.get(plural, NAME)?;
     for endpoint in up.endpoints(plural, NAME)? {
         for line in kind.example_commands(&resource, &endpoint) {
-            sh(&line)?;
+            sh(&line, &built, &state)?;
         }
     }
     let members = up.members()?.into_iter();
@@ -97,8 +97,14 @@ fn real_metrics(kind: &dyn AnyKind, example: &Path) -> Result<Vec<String>> {
     members.collect()
 }
 
-fn sh(line: &str) -> Result<String> {
-    let output = Command::new("sh").args(["-c", line]).output()?;
+/// Runs a shell command in which `quorate` reaches the `up` of this state folder.
+fn sh(line: &str, binaries: &Path, state: &Path) -> Result<String> {
+    let path = format!("{}:{}", binaries.display(), std::env::var("PATH")?);
+    let output = Command::new("sh")
+        .args(["-c", line])
+        .env("PATH", path)
+        .env("QUORATE_STATE_DIR", state)
+        .output()?;
     let stderr = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "{stderr}");
     Ok(String::from_utf8(output.stdout)?)

@@ -13,7 +13,10 @@ const MEMORY_BYTES: usize = 64 << 20;
 pub(super) fn resource() -> Value {
     manifest(
         "Cache",
-        json!({ "memory": "64Mi", "tier": { "size": "800Mi" } }),
+        json!({
+            "memory": "64Mi", "tier": { "size": "800Mi" },
+            "eviction": "S3Fifo", "persistence": { "enabled": false },
+        }),
     )
 }
 

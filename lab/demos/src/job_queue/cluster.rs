@@ -18,6 +18,11 @@ pub(super) fn resource(mut spec: Value) -> Value {
     manifest("JobQueue", spec)
 }
 
+/// A [`resource`] whose tenants compete for one pool.
+pub(super) fn shared_by(tenants: Value) -> Value {
+    resource(json!({ "tenants": tenants, "workerPools": [{ "name": "worker", "shared": true }] }))
+}
+
 pub(super) struct Tenant<'h> {
     harness: &'h Harness,
     pub client: Client,

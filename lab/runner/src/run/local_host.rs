@@ -64,6 +64,7 @@ impl LocalHost {
             launcher: vec![itself, "__launch".into()],
             documents: manifest.documents(),
             allow_copy: false,
+            insecure: false,
         })?;
         tokio::spawn(async move {
             while let Some(notice) = notices.recv().await {

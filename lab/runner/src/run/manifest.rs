@@ -94,8 +94,7 @@ impl Manifest {
             desired_object(resource_types(), &dependency.document, None)
                 .context("target.dependency")?;
         }
-        let mut object =
-            desired_object(resource_types(), &self.document, None).context("target")?;
-        Ok(object["spec"].take())
+        let object = desired_object(resource_types(), &self.document, None).context("target")?;
+        Ok(quorate_local::with_defaults(&object)["spec"].take())
     }
 }

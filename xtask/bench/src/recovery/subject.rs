@@ -78,7 +78,7 @@ impl Kind {
             Self::RaftCluster => json!({ "members": 3, "etcd": {} }),
             // The operator derives the memory request from `memory`.
             Self::Cache => json!({
-                "mode": "Replicated", "replicas": 2, "eviction": "NoEviction", "persistence": {},
+                "mode": "Replicated", "replicas": 2,
                 "memory": format!("{}Mi", bytes * 3 / 2 / MIB + 128),
             }),
             Self::CommitLog => json!({
