@@ -54,7 +54,7 @@ impl<'a> Target<'a> {
             .context("no ports")?;
         let named = |name: &str| ports.iter().find(|port| port["name"] == name);
         let http = named("http").or(named("client")).context("no HTTP port")?;
-        let scheme = if resource["spec"]["tls"].is_null() {
+        let scheme = if resource["spec"]["tls"]["clients"] == "Plaintext" {
             "http"
         } else {
             "https"
@@ -185,9 +185,8 @@ fn every_kind_needs_credentials_and_reloads_them() -> Result<()> {
     let members = host.up.members()?;
     for target in &targets {
         target.accepts_only(OLD)?;
-        // These have TLS, or were released without the host check.
-        let accepts_any_host =
-            ["demo-clg", "demo-geo-eu", "demo-job", "demo-rlm"].contains(&&*target.set);
+        // With TLS, the certificate limits the names.
+        let accepts_any_host = target.url.starts_with("https:");
         ensure!(
             (target.status("-H Host:other.example")? != "403") == accepts_any_host,
             "{}",

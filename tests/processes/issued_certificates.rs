@@ -1,9 +1,9 @@
-//! Tests `tls: {issuer: Operator}`.
+//! Tests the certificates that the operator issues by default.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
 use crate::local_host::LocalHost;
@@ -14,22 +14,24 @@ fn save_ca(host: &LocalHost) -> Result<String> {
 
 /// Writes through every member, on new connections that OpenSSL verifies with the saved CA.
 fn write_through_all(host: &LocalHost) -> Result<()> {
+    let password = host.credentials()?.password.context("no password")?;
     for member in host.up.members()? {
-        host.sh(&format!("curl -fsS --retry 5 --cacert ca.crt --connect-to ::{}: -X PUT -d v https://demo-rcl-client:7070/kv/k", member.address))?;
+        host.sh(&format!("curl -fsS --retry 5 --oauth2-bearer {password} --cacert ca.crt --connect-to ::{}: -X PUT -d v https://demo-rcl-client:7070/kv/k", member.address))?;
     }
     Ok(())
 }
 
 #[test]
 fn clients_verify_members_with_the_config_map_and_pods_lack_the_ca_key() -> Result<()> {
-    let host = LocalHost::start("RaftCluster")?;
-    host.create(json!({ "tls": { "issuer": "Operator" } }))?;
+    let host = LocalHost::start_secure("RaftCluster")?;
+    host.create(json!({}))?;
     save_ca(&host)?;
     write_through_all(&host)?;
     ensure!(host.sh("quorate kv get k")? == "v");
     ensure!(
         host.sh(&format!(
-            "curl -fsS --cacert ca.crt {}/kv/k",
+            "curl -fsS {} {}/kv/k",
+            host.credentials()?.curl_options(),
             host.endpoints()?[0]
         ))? == "v"
     );
@@ -44,10 +46,8 @@ fn clients_verify_members_with_the_config_map_and_pods_lack_the_ca_key() -> Resu
 #[test]
 #[ignore = "it outlives a CA of two minutes: make soak PART=processes/connections"]
 fn no_write_fails_while_certificates_and_the_ca_rotate() -> Result<()> {
-    let host = LocalHost::start("RaftCluster")?;
-    host.create(
-        json!({ "tls": { "issuer": "Operator", "lifetimeSeconds": 60, "caLifetimeSeconds": 120 } }),
-    )?;
+    let host = LocalHost::start_secure("RaftCluster")?;
+    host.create(json!({ "tls": { "lifetimeSeconds": 60, "caLifetimeSeconds": 120 } }))?;
     let (first, members, mut bundles) = (save_ca(&host)?, host.up.members()?, BTreeSet::new());
     // The client reloads its CA only every ten writes.
     for _ in 0..30 {
@@ -78,8 +78,11 @@ fn no_write_fails_while_certificates_and_the_ca_rotate() -> Result<()> {
 #[test]
 #[ignore = "it starts a cluster of each kind: make soak PART=processes/connections"]
 fn every_other_kind_forms_its_cluster_with_issued_certificates() -> Result<()> {
-    for (kind, mut spec) in [
-        ("Cache", json!({ "mode": "Cluster", "shards": 2 })),
+    for (kind, spec) in [
+        (
+            "Cache",
+            json!({ "mode": "Cluster", "shards": 2, "replicas": 1 }),
+        ),
         ("RateLimiter", json!({ "mode": "Cluster", "replicas": 3 })),
         ("CommitLog", json!({ "brokers": 3 })),
         ("GeoStore", json!({})),
@@ -87,8 +90,7 @@ fn every_other_kind_forms_its_cluster_with_issued_certificates() -> Result<()> {
         ("KvStore", json!({})),
         ("StreamProcessor", json!({})),
     ] {
-        let host = LocalHost::start(kind)?;
-        spec["tls"] = json!({ "issuer": "Operator" });
+        let host = LocalHost::start_secure(kind)?;
         host.create(spec)?;
         ensure!(host.resource()?["status"]["insecure"] == false, "{kind}");
         host.sh(&format!("quorate wait {kind}/demo --for=condition=Degraded=False && quorate get configmaps -o name | grep -e -ca$"))?;

@@ -66,7 +66,7 @@ fn try_builds(bad: &[(&str, &str)], kills: KillPoint) -> Result<()> {
 #[ignore = "make soak PART=upgrades/rollouts"]
 fn a_cache_canary_receives_traffic() -> Result<()> {
     let spec = json!({
-        "mode": "Cluster", "shards": 2, "replicas": 2, "memory": "64Mi", "replication": { "acknowledge": "Replica" },
+        "mode": "Cluster", "shards": 2, "replicas": 2, "memory": "64Mi",
     });
     let clients = cache::Clients {
         pause: CLIENT_PAUSE,

@@ -92,7 +92,7 @@ fn every_peer_and_admin_port_refuses_another_workload() -> Result<()> {
         (
             "Cache",
             "demo-che",
-            json!({ "mode": "Cluster", "shards": 2 }),
+            json!({ "mode": "Cluster", "shards": 2, "replicas": 1 }),
         ),
         (
             "RateLimiter",

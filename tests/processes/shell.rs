@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
+use quorate_testkit::Up;
 
 use crate::test_lock::quorate;
 
@@ -23,6 +24,16 @@ pub fn run_shell(folder: &Path, lines: &[&str]) -> Result<String> {
     let printed = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "{lines:?}: {printed}");
     Ok(String::from_utf8(output.stdout)?)
+}
+
+/// Runs the `quorate connect` commands that `up` has suggested, and returns their standard output.
+pub fn run_suggested_commands(up: &Up, folder: &Path) -> Result<String> {
+    let printed = std::fs::read_to_string(up.log())?;
+    let lines = printed.lines().filter_map(|line| line.strip_prefix("  "));
+    let is_client = |line: &&str| line.starts_with("quorate ") && line.contains(" connect ");
+    let commands = Vec::from_iter(lines.filter(is_client));
+    ensure!(!commands.is_empty(), "no command is suggested: {printed}");
+    run_shell(folder, &commands)
 }
 
 /// Runs a bash command, and returns its standard output.

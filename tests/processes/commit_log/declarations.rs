@@ -56,7 +56,11 @@ fn no_declaration_shortens_retention_without_naming_it() -> Result<()> {
             json!({ "retention.ms": "7d" }),
             "write \"604800000\"",
         ),
-        (None, Value::Null, "Set it to 2592000000 to keep the data"),
+        (
+            None,
+            Value::Null,
+            "Add `topics: {retentionMs: 2592000000}` to the spec",
+        ),
     ] {
         write(retention_ms, configs)?;
         host.fails(plan, cause)?;

@@ -21,7 +21,7 @@ use rustix::process::Signal;
 use serde_json::json;
 use tempfile::TempDir;
 
-use crate::shell::{cached, run_shell};
+use crate::shell::{cached, run_shell, run_suggested_commands};
 use crate::test_lock::{lock_machine, quorate};
 
 const KIND: &str = "commitlogs";
@@ -53,12 +53,7 @@ impl Log {
     /// Runs the client commands that `up` suggested, except those that inspect the resource.
     fn wait_suggested_commands_work(&self) -> Result<()> {
         self.up.wait("the suggested commands work", DEADLINE, || {
-            let printed = std::fs::read_to_string(self.up.log())?;
-            let suggested = printed.lines().map(str::trim).filter(|line| {
-                let begins = ["echo hello | kcat ", "kcat ", "quorate get secret "];
-                begins.iter().any(|begin| line.starts_with(begin))
-            });
-            let printed = self.run_shell(&suggested.collect::<Vec<_>>())?;
+            let printed = run_suggested_commands(&self.up, self.folder.path())?;
             ensure!(printed.starts_with("hello\n"), "{printed:?}");
             Ok(true)
         })

@@ -4,9 +4,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 
 use anyhow::{Result, ensure};
 use quorate_testkit::condition;
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::client::{Client, encode, fill, small_ranges, wait_status};
+use super::client::{Client, admin, encode, fill, small_ranges, wait_status};
 use crate::local_host::{DEADLINE, LocalHost};
 
 /// These keys lie between those of [`fill`], in different ranges.
@@ -112,9 +112,8 @@ fn back_up_and_restore(replicas: u32, has_faults: bool) -> Result<()> {
 
 /// Checks that a partly restored store refuses clients, and kills its members.
 fn interrupt_restore(host: &LocalHost) -> Result<()> {
-    let admin = Client::admin(host)?;
     host.up.wait("some ranges are restored", DEADLINE, || {
-        Ok(admin.json(200, "GET /admin/ranges", &Value::Null)?["ranges"][3].is_object())
+        Ok(admin(host, 200, "GET /admin/ranges")?["ranges"][3].is_object())
     })?;
     let members = host.up.members()?;
     let client = Client(format!("http://{}:7070", members[0].address));

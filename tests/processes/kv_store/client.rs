@@ -16,14 +16,6 @@ impl Client {
         Ok(host.endpoints()?.into_iter().map(Self).collect())
     }
 
-    /// The admin port of the first member.
-    pub fn admin(host: &LocalHost) -> Result<Self> {
-        Ok(Self(format!(
-            "http://{}:7072",
-            host.up.members()?[0].address
-        )))
-    }
-
     /// Sends a request, which must end with this status.
     pub fn expect(
         &self,
@@ -62,6 +54,14 @@ impl Client {
     }
 }
 
+/// Calls the first member's admin port, which must respond with this status.
+pub fn admin(host: &LocalHost, status: u16, line: &str) -> Result<Value> {
+    let member = host.up.members()?.first().context("no member")?.address;
+    let (found, body) = host.admin()?.send(member, line, &Value::Null)?;
+    ensure!(found == status, "{line}: {found} {body}");
+    Ok(serde_json::from_str(&body)?)
+}
+
 pub fn encode(text: &str) -> String {
     BASE64_STANDARD.encode(text)
 }
@@ -80,9 +80,8 @@ pub fn fill(host: &LocalHost, client: &Client) -> Result<Vec<String>> {
     for key in &keys {
         client.put(key, &key.repeat(60))?;
     }
-    let admin = Client::admin(host)?;
     host.up.wait("the ranges split", DEADLINE, || {
-        Ok(admin.json(200, "GET /admin/ranges", &Value::Null)?["ranges"][2].is_object())
+        Ok(admin(host, 200, "GET /admin/ranges")?["ranges"][2].is_object())
     })?;
     Ok(keys)
 }

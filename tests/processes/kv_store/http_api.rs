@@ -5,7 +5,7 @@ use quorate_kind_clients::kv::decode;
 use quorate_net_client::http::escape;
 use serde_json::{Value, json};
 
-use super::client::{Client, encode, fill, small_ranges};
+use super::client::{Client, admin, encode, fill, small_ranges};
 use crate::local_host::{DEADLINE, LocalHost};
 
 #[test]
@@ -110,10 +110,9 @@ fn eventual_writes(clients: &[Client]) -> Result<()> {
 }
 
 fn admin_routes(host: &LocalHost) -> Result<()> {
-    let admin = Client::admin(host)?;
     host.up
         .wait("the ranges cover the keyspace", DEADLINE, || {
-            let response = admin.json(200, "GET /admin/ranges", &Value::Null)?;
+            let response = admin(host, 200, "GET /admin/ranges")?;
             let mut covered = &json!("/min");
             for range in response["ranges"].as_array().context("no ranges")? {
                 ensure!(
@@ -124,9 +123,9 @@ fn admin_routes(host: &LocalHost) -> Result<()> {
             }
             Ok(covered == "/max")
         })?;
-    admin.json(202, "POST /admin/repairs", &Value::Null)?;
+    admin(host, 202, "POST /admin/repairs")?;
     host.up.wait("no write is pending", DEADLINE, || {
-        Ok(admin.json(200, "GET /admin/repairs", &Value::Null)?["pendingWrites"] == 0)
+        Ok(admin(host, 200, "GET /admin/repairs")?["pendingWrites"] == 0)
     })
 }
 

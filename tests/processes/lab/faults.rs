@@ -15,7 +15,7 @@ fn effective_faults(seconds: u32, nemeses: &[&str]) -> usize {
         })
         .collect();
     let plan = format!(
-        "target: {{kind: RaftCluster, spec: {{members: 3, tls: {{issuer: Operator}}}}}}\n\
+        "target: {{kind: RaftCluster, spec: {{members: 3}}}}\n\
          workload: register\nrate: 50\nminOperations: 2\nduration: {seconds}s\nnemeses: [{}]\n",
         nemeses.join(", ")
     );

@@ -41,7 +41,11 @@ fn every_workload_is_valid_on_each_healthy_store() -> Result<()> {
             json!({ "replicas": 1, "replicationFactor": 1 }),
             WORKLOADS,
         ),
-        ("Cache", json!({ "shards": 2 }), WORKLOADS),
+        (
+            "Cache",
+            json!({ "shards": 2, "sharding": "Client" }),
+            WORKLOADS,
+        ),
         ("GeoStore", regions, &WORKLOADS[..3]),
     ];
     let manifests = stores.each_ref().map(|(kind, spec, _)| {

@@ -7,11 +7,11 @@ use super::lab_run::run;
 use crate::test_lock::lock_machine;
 
 #[test]
-fn a_broker_with_tls_is_a_valid_log_and_queue() {
+fn a_broker_is_a_valid_log_and_queue() {
     let _lock = lock_machine();
     for workload in ["log", "queue"] {
         let plan = format!(
-            "target: {{kind: CommitLog, spec: {{brokers: 1, tls: {{issuer: Operator}}}}}}
+            "target: {{kind: CommitLog, spec: {{brokers: 1}}}}
 workload: {{type: {workload}, timeout: 30s}}
 duration: 1s
 minOperations: 1"
@@ -21,9 +21,11 @@ minOperations: 1"
 }
 
 #[test]
-fn a_standalone_rate_limiter_exceeds_its_limit_after_a_kill() {
+fn a_volatile_rate_limiter_exceeds_its_limit_after_a_kill() {
     let _lock = lock_machine();
-    let plan = "target: {kind: RateLimiter, spec: {rules: [{name: all, limit: 3, unit: Day}]}}
+    let plan = "target:
+  kind: RateLimiter
+  spec: {persistence: {enabled: false}, rules: [{name: all, limit: 3, unit: Day}]}
 workload: rate
 duration: 3s
 nemeses: [{fault: kill, interval: 2s, duration: 500ms}]";

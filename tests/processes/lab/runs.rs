@@ -198,7 +198,7 @@ fn a_run_that_is_interrupted_or_killed_during_a_fault_leaves_nothing() {
 
 #[test]
 fn an_existing_resource_keeps_its_keys_and_too_few_operations_are_unknown() -> Result<()> {
-    let host = LocalHost::start("RaftCluster")?;
+    let host = LocalHost::start_secure("RaftCluster")?;
     host.create(json!({ "members": 1 }))?;
     host.sh("quorate kv put 0 mine")?;
     let state = host.folder.path().join("state").display().to_string();

@@ -48,8 +48,8 @@ for step; do
       kill -0 $! 2>/dev/null || { cat up.log; exit 1; }
       sleep 1
     done
-    url=$(target/debug/quorate get raftcluster demo -o jsonpath="{.status.endpoints.client[0]}")/kv/greeting
-    curl -fsS -X PUT --data hello "$url" && test "$(curl -fsS "$url")" = hello && mv up.log /tmp' ;;
+    target/debug/quorate kv --of raftcluster/demo put greeting hello &&
+      test "$(target/debug/quorate kv --of raftcluster/demo get greeting)" = hello && mv up.log /tmp' ;;
   test) with_named_packages 'make test' ;;
   esac
 done

@@ -165,13 +165,6 @@ impl Cluster {
         self.up.wait_ready(KIND, &self.name, deadline)
     }
 
-    /// A member's restart count.
-    pub fn restarts(&self, member: &str) -> Result<i64> {
-        let pod = self.up.get("pods", member)?;
-        let count = &pod["status"]["containerStatuses"][0]["restartCount"];
-        Ok(count.as_i64().unwrap_or(0))
-    }
-
     /// See [`Load::wait_served_during_fault`].
     pub fn wait_served(&self) -> Result<()> {
         self.load.wait_served_during_fault()

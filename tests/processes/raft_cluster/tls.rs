@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::cluster::{DEADLINE, KIND};
+use crate::shell::run_suggested_commands;
 use crate::test_lock::{lock_machine, quorate};
 
 /// A Secret with a new certificate.
@@ -34,32 +35,6 @@ impl TlsCluster {
         self.up.get(KIND, "secure")
     }
 
-    /// Runs the commands that `up` suggested, and returns what the last curl printed.
-    fn run_suggested_commands(&self) -> Result<String> {
-        let printed = std::fs::read_to_string(self.up.log())?;
-        let reported = printed
-            .lines()
-            .map(str::trim)
-            .filter(|line| line.starts_with("curl ") || line.starts_with("quorate get secret "));
-        let script: Vec<&str> = reported.collect();
-        ensure!(script.len() == 3, "{printed}");
-        let bin = quorate();
-        let path = format!(
-            "{}:{}",
-            bin.parent().context("no parent folder")?.display(),
-            std::env::var("PATH")?
-        );
-        let output = Command::new("sh")
-            .args(["-c", &format!("set -e; {}", script.join("\n"))])
-            .current_dir(self.folder.path())
-            .env("PATH", path)
-            .env("QUORATE_STATE_DIR", self.folder.path().join("state"))
-            .output()?;
-        let printed = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "{script:?}: {printed}");
-        Ok(String::from_utf8(output.stdout)?)
-    }
-
     /// The certificate that a member presents.
     fn served_certificate(&self, address: &str) -> Result<String> {
         let output = Command::new("curl")
@@ -81,7 +56,7 @@ fn a_group_with_certificates_serves_and_renews_them() -> Result<()> {
     let file = folder.path().join("resources.yaml");
     std::fs::write(&file, format!("{}\n---\n{resource}\n", secret()?))?;
     let file = file.to_str().context("non-UTF-8 path")?;
-    let up = Up::start(&quorate(), &folder.path().join("state"), &["-f", file])?;
+    let up = Up::start_secure(&quorate(), &folder.path().join("state"), &["-f", file])?;
     let secured = TlsCluster { up, folder };
     secured.up.wait_ready(KIND, "secure", DEADLINE)?;
     ensure!(secured.resource()?["status"]["insecure"] == false);
@@ -90,8 +65,8 @@ fn a_group_with_certificates_serves_and_renews_them() -> Result<()> {
         secured
             .up
             .wait("the suggested commands work", DEADLINE, || {
-                let reported = secured.run_suggested_commands()?;
-                ensure!(reported == "hello", "{reported:?}");
+                let reported = run_suggested_commands(&secured.up, secured.folder.path())?;
+                ensure!(reported.trim() == "hello", "{reported:?}");
                 Ok(true)
             })
     };

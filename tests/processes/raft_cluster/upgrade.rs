@@ -1,4 +1,4 @@
-//! Tests a rolling upgrade of a RaftCluster, and a broken one that is reverted.
+//! Tests a rolling upgrade of a RaftCluster, and a broken one that is rolled back by default.
 
 use std::time::Duration;
 
@@ -11,8 +11,6 @@ use super::cluster::{Cluster, DEADLINE, KIND, Spec, variant};
 const UPGRADE_TIMEOUT: Duration = Duration::from_secs(180);
 const NEXT: &str = "quorate.local/raft-cluster:next";
 const BROKEN: &str = "quorate.local/raft-cluster:broken";
-/// The restarts of a broken build to wait for before checking that it did not spread.
-const CRASHES: i64 = 3;
 
 fn versions(cluster: &Cluster) -> Result<Vec<String>> {
     let resource = cluster.up.get(KIND, &cluster.name)?;
@@ -37,7 +35,7 @@ fn pods_with_image(cluster: &Cluster, image: &str) -> Result<usize> {
 
 #[test]
 #[ignore = "a long fault run: make soak PART=processes/raft-cluster"]
-fn an_upgrade_to_a_second_build_and_a_broken_build_reverted() -> Result<()> {
+fn an_upgrade_to_a_second_build_and_a_broken_build_rolled_back() -> Result<()> {
     let next = format!("{NEXT}={}", variant("next").display());
     let broken = format!("{BROKEN}={}", variant("broken").display());
     let mut cluster = Cluster::start(
@@ -74,38 +72,24 @@ fn an_upgrade_to_a_second_build_and_a_broken_build_reverted() -> Result<()> {
     };
     cluster.measure_fault("broken upgrade", |cluster| {
         cluster.apply(&bad)?;
-        cluster
-            .up
-            .wait("one pod has the broken build", DEADLINE, || {
-                Ok(pods_with_image(cluster, BROKEN)? == 1)
-            })?;
-        cluster
-            .up
-            .wait("the member is crash-looping", DEADLINE, || {
-                Ok(cluster.restarts("upgrade-rcl-2")? >= CRASHES)
-            })?;
-        cluster.up.wait("Degraded names the pod", DEADLINE, || {
+        let mut spread = 0;
+        cluster.up.wait("it is rolled back", UPGRADE_TIMEOUT, || {
+            let pods = pods_with_image(cluster, BROKEN)?;
+            spread = spread.max(pods);
             let resource = cluster.up.get(KIND, &cluster.name)?;
             let found = condition(&resource, "Degraded");
             let (status, reason, message) = found.context("Degraded is not observed")?;
             let holds =
-                status == "True" && reason == "UpgradeStopped" && message.contains("upgrade-rcl-2");
+                status == "True" && reason == "RolledBack" && message.contains("upgrade-rcl-2");
             ensure!(holds, "Degraded={status} {reason}: {message}");
-            Ok(true)
+            Ok(pods == 0)
         })?;
-        cluster.wait_served()?;
-        let spread = pods_with_image(cluster, BROKEN)?;
-        ensure!(spread == 1, "{spread} pods have the broken build");
-        Ok(())
+        ensure!(spread == 1, "{spread} pods had the broken build");
+        cluster.wait_served()
     })?;
 
     cluster.measure_fault("reverted", |cluster| {
         cluster.apply(&upgraded)?;
-        cluster
-            .up
-            .wait("no pod has the broken build", UPGRADE_TIMEOUT, || {
-                Ok(pods_with_image(cluster, BROKEN)? == 0)
-            })?;
         cluster.wait_ready(UPGRADE_TIMEOUT)
     })?;
     ensure!(versions(&cluster)?.iter().all(|v| v.starts_with("0.2.0")));

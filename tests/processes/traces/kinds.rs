@@ -1,9 +1,6 @@
 //! Follows requests through a cluster of every kind, with a real collector.
 
-use std::path::Path;
-
 use anyhow::{Context, Result, bail, ensure};
-use quorate_testkit::release::Release;
 use quorate_testkit::stream_processor::COUNTING_SQL;
 use serde_json::{Value, json};
 
@@ -31,7 +28,7 @@ fn case(kind: &str) -> Result<Case> {
             &["PUT /kv/{*key}", "raft.commit", "raft.apply"],
         ),
         "Cache" => (
-            json!({ "mode": "Cluster", "shards": 2 }),
+            json!({ "mode": "Cluster", "shards": 2, "replicas": 1 }),
             "send -X PUT -d v $IP:7070/cache/$KEY",
             &["cache.apply", "cache.commit"],
         ),
@@ -163,36 +160,6 @@ fn a_request_gives_one_trace_in_every_kind() -> Result<()> {
         let log = host.up.run(&["logs", &host.up.members()?[0].name])?;
         ensure!(log.contains(&format!("trace_id={SAMPLED}")), "{log}");
         println!("{}: {} spans", host.kind, collector.spans()?.len());
-    }
-    Ok(())
-}
-
-#[test]
-#[ignore = "it builds the OpenTelemetry Collector and a release: make soak PART=processes/telemetry"]
-fn a_member_of_release_3_serves_traced_requests_of_its_peers() -> Result<()> {
-    let old = Release::all(&Path::new("..").canonicalize()?)?[2].build()?;
-    for kind in quorate_plan::stateful_kinds() {
-        let binary = format!("quorate-{}", kind.kind_names().app);
-        let (old, new) = (
-            old.binary(&binary),
-            crate::test_lock::quorate().with_file_name(&binary),
-        );
-        let mut case = case(&kind.names().kind)?;
-        if !old.exists() || !case.forwards {
-            continue;
-        }
-        let mut host = LocalHost::start(&kind.names().kind)?;
-        let collector = Collector::start(&host)?;
-        let mixed = host.sh(&format!(
-            "echo '#!/bin/sh\ncase $QUORATE_NAME in *-0) exec {old:?};; *) exec {new:?};; esac' >mixed\n\
-             chmod +x mixed; realpath mixed"
-        ))?;
-        host.up.arguments.push(format!("--image=mixed:1={mixed}"));
-        host.restart()?;
-        case.spec["image"] = json!("mixed:1");
-        exercise(&host, &collector, &case).context(host.kind)?;
-        host.up.ensure_no_restarts()?;
-        println!("{}: served", host.kind);
     }
     Ok(())
 }

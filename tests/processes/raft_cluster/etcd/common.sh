@@ -36,7 +36,7 @@ use_cluster() { export ETCDCTL_ENDPOINTS=$(status '.endpoints.etcd // [] | join(
 
 # up SPEC [FLAG...]
 up() {
-  manifest "$1" | quorate up -d -f - "${@:2}" >"$work/up.log" 2>&1 || fail "$(cat "$work/up.log")"
+  manifest "$1" | quorate up --insecure -d -f - "${@:2}" >"$work/up.log" 2>&1 || fail "$(cat "$work/up.log")"
   use_cluster
 }
 

@@ -1,5 +1,5 @@
 # Only TLS protects peer messages from corruption.
-target: {kind: RaftCluster, protocol: etcd, spec: {etcd: {}, tls: {issuer: Operator}}}
+target: {kind: RaftCluster, protocol: etcd, spec: {etcd: {}}}
 workload: WORKLOAD
 concurrency: 6
 rate: 50

@@ -2,10 +2,9 @@
 
 mod api;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use anyhow::{Context, Result, ensure};
-use quorate_testkit::release::Release;
+use anyhow::{Result, ensure};
 use serde_json::json;
 
 use crate::known_failures::{SuiteResult, check_both};
@@ -19,8 +18,6 @@ const SOURCES: &str = concat!(
 );
 const ETCD: &str = "etcd-3.6.8";
 const STORAGE_TESTS: &str = "kubernetes-storage-tests-0.34.4";
-/// The last release without a history of revisions.
-const SINGLE_VERSION_FORMAT: u32 = 3;
 
 fn install(tool: &str) -> Result<PathBuf> {
     cached(tool, &format!("bash '{SOURCES}/install.sh' {tool}"))
@@ -145,25 +142,6 @@ fn slow_watchers_and_huge_ranges_cost_bounded_memory() -> Result<()> {
 #[ignore = "builds tools, and needs root: make soak PART=clients/etcd"]
 fn a_stalled_leader_expires_no_live_lease() -> Result<()> {
     scenario(ETCD, "stalled_leader.sh")
-}
-
-#[test]
-#[ignore = "builds tools, and needs root: make soak PART=clients/etcd"]
-fn a_released_cluster_migrates_online() -> Result<()> {
-    let releases = Release::all(&Path::new("..").canonicalize()?)?;
-    let release = releases
-        .iter()
-        .find(|it| it.format == SINGLE_VERSION_FORMAT);
-    let member = release
-        .context("no such release")?
-        .build()?
-        .binary("quorate-raft-cluster");
-    run_script(
-        ETCD,
-        "migration.sh",
-        &[("RELEASED", &member.to_string_lossy())],
-    )
-    .map(drop)
 }
 
 #[test]
