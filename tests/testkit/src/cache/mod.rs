@@ -1,6 +1,7 @@
 //! Client load for Cache fault tests, made with redis-py, and its check: no acknowledged write is lost, and no value is invented.
 
 pub(crate) mod fixture;
+pub(crate) mod function_fixture;
 pub(crate) mod log_fixture;
 pub(crate) mod snapshot_fixture;
 
@@ -18,7 +19,7 @@ use tokio::runtime::Runtime;
 
 use crate::nameserver::program;
 use crate::progress::Progress;
-use crate::{RunningWorkload, Workload, cached, redis_py_path};
+use crate::{Credentials, RunningWorkload, Workload, cached, redis_py_path};
 
 const CLIENTS: &str = include_str!("clients.py");
 
@@ -54,9 +55,18 @@ struct Writers {
 }
 
 impl Workload for Clients {
-    fn start(self, endpoints: Vec<String>, _: &Runtime) -> Result<Box<dyn RunningWorkload>> {
+    fn start_as(
+        self,
+        endpoints: Vec<String>,
+        credentials: &Credentials,
+        _: &Runtime,
+    ) -> Result<Box<dyn RunningWorkload>> {
         let mut child = program("python3", self.nameserver)
             .env("PYTHONPATH", redis_py_path()?)
+            .env_remove("REDIS_CA_FILE")
+            .env_remove("REDIS_PASSWORD")
+            .envs(credentials.ca_file.iter().map(|it| ("REDIS_CA_FILE", it)))
+            .envs(credentials.password.iter().map(|it| ("REDIS_PASSWORD", it)))
             .args(["-c", CLIENTS, &self.pause.as_secs_f64().to_string()])
             .args(addresses(&endpoints)?)
             .stdin(Stdio::piped())
@@ -133,9 +143,9 @@ impl RunningWorkload for Writers {
 
 /// The addresses in the form that redis-py takes.
 fn addresses(endpoints: &[String]) -> Result<Vec<&str>> {
-    let addresses = endpoints.iter().map(|one| one.strip_prefix("redis://"));
+    let addresses = endpoints.iter().map(|one| Some(one.split_once("://")?.1));
     let addresses = addresses.collect::<Option<Vec<_>>>();
-    addresses.context("expected redis:// URLs")
+    addresses.context("expected URLs")
 }
 
 /// Stops the clients when a test fails.

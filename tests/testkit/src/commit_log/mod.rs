@@ -5,13 +5,15 @@ mod checker;
 pub(crate) mod declaration_fixture;
 pub(crate) mod fixture;
 mod kafka;
+mod kcat;
 pub(crate) mod open_transaction_fixture;
+pub(crate) mod scram_fixture;
 pub(crate) mod single_broker;
 pub(crate) mod transaction_fixture;
 mod writer;
 
 use std::net::IpAddr;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
@@ -21,10 +23,10 @@ use anyhow::{Context, Result, ensure};
 use tokio::runtime::Runtime;
 
 use self::checker::LiveChecker;
+use self::kcat::Kcat;
 use self::writer::Writer;
-use crate::nameserver::program;
 use crate::progress::Progress;
-use crate::{RunningWorkload, Workload};
+use crate::{Credentials, RunningWorkload, Workload};
 
 pub use kafka::{Brokers, Kafka};
 
@@ -58,26 +60,36 @@ struct RunningLoad {
     checker: LiveChecker,
     progress: Arc<Progress>,
     addresses: Arc<Mutex<String>>,
-    nameserver: Option<IpAddr>,
+    kcat: Kcat,
     stop: Arc<AtomicBool>,
     poller: Option<JoinHandle<()>>,
 }
 
 impl Workload for Numbers {
-    fn start(self, endpoints: Vec<String>, _: &Runtime) -> Result<Box<dyn RunningWorkload>> {
+    fn start_as(
+        self,
+        endpoints: Vec<String>,
+        credentials: &Credentials,
+        _: &Runtime,
+    ) -> Result<Box<dyn RunningWorkload>> {
         let Self {
             pause,
             nameserver,
             poll_interval,
         } = self;
+        let kcat = Kcat {
+            nameserver,
+            credentials: credentials.clone(),
+        };
         let first = addresses(&endpoints)?;
         let checker = LiveChecker::default();
-        let writer = Writer::start(&first, pause, nameserver, checker.clone())?;
+        let writer = Writer::start(&first, pause, &kcat, checker.clone())?;
         let (progress, stop) = (Progress::begin(), Arc::<AtomicBool>::default());
         let addresses = Arc::new(Mutex::new(first));
         let (poller_progress, until, bootstrap) =
             (progress.clone(), stop.clone(), addresses.clone());
         let follower = checker.clone();
+        let poller_kcat = kcat.clone();
         let poller = std::thread::spawn(move || {
             while !until.load(Ordering::Relaxed) {
                 let bootstrap = bootstrap
@@ -85,10 +97,10 @@ impl Workload for Numbers {
                     .unwrap_or_else(PoisonError::into_inner)
                     .clone();
                 // A failed poll says nothing about progress.
-                if let Ok(end) = high_watermark(&bootstrap, nameserver) {
+                if let Ok(end) = high_watermark(&bootstrap, &poller_kcat) {
                     poller_progress.count(end, 0);
                     // The final check fails if the consumer never started.
-                    let _ = follower.start_consumer(&bootstrap, nameserver);
+                    let _ = follower.start_consumer(&bootstrap, &poller_kcat);
                 }
                 std::thread::sleep(poll_interval);
             }
@@ -99,7 +111,7 @@ impl Workload for Numbers {
             checker,
             progress,
             addresses,
-            nameserver,
+            kcat,
             stop,
             poller: Some(poller),
         }))
@@ -139,7 +151,7 @@ impl RunningWorkload for RunningLoad {
             "a thread panicked"
         );
         self.checker
-            .check(&addresses(endpoints)?, self.nameserver, written)
+            .check(&addresses(endpoints)?, &self.kcat, written)
     }
 }
 
@@ -153,23 +165,15 @@ impl Drop for RunningLoad {
 
 /// The bootstrap list for kcat.
 fn addresses(endpoints: &[String]) -> Result<String> {
-    let addresses = endpoints.iter().map(|one| one.strip_prefix("kafka://"));
+    let addresses = endpoints.iter().map(|one| Some(one.split_once("://")?.1));
     let addresses = addresses.collect::<Option<Vec<_>>>();
-    Ok(addresses.context("expected kafka:// URLs")?.join(","))
+    Ok(addresses.context("expected URLs")?.join(","))
 }
 
 /// The high watermark, which is the number of acknowledged records.
-fn high_watermark(addresses: &str, nameserver: Option<IpAddr>) -> Result<u64> {
-    let mut kcat: Command = program("kcat", nameserver);
-    kcat.args([
-        "-b",
-        addresses,
-        "-Q",
-        "-t",
-        &format!("{TOPIC}:0:-1"),
-        "-m",
-        "1",
-    ]);
+fn high_watermark(addresses: &str, kcat: &Kcat) -> Result<u64> {
+    let mut kcat = kcat.command(addresses);
+    kcat.args(["-Q", "-t", &format!("{TOPIC}:0:-1"), "-m", "1"]);
     let stdout = kcat.stderr(Stdio::null()).output()?.stdout;
     let stdout = String::from_utf8(stdout)?;
     let offset = stdout

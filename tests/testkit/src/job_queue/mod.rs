@@ -1,5 +1,6 @@
 //! A JobQueue's client, fault test workload and stored-data fixture.
 
+pub(crate) mod archive_fixture;
 mod client;
 pub(crate) mod fixture;
 mod nightly;
