@@ -1,5 +1,5 @@
 //! `cargo xtask gen`: generates `crds/`, `charts/`, `docs/reference/` and examples/operator.yaml from the types, and `slo/` from
-//! the examples. It also updates the list of public names that later releases must keep.
+//! the examples. It also updates the list of public names.
 
 mod charts;
 mod page;

@@ -64,8 +64,6 @@ const KIND_SPECIFIC: &[&str] = &[
     "lab/sim/src/operator/pool/rebuild.rs",
     // Only GeoStore has this workload, whose values its checker decodes.
     "lab/workloads/src/kv/generator/crdt.rs",
-    // It lists recorded names that no release served.
-    "xtask/src/generate/surface/record.rs",
 ];
 
 /// Items with this attribute are skipped, because tests need a concrete kind.

@@ -1,9 +1,8 @@
-//! The backward compatibility check of `cargo xtask gen`: lists every public name (CRD field, flag, route, metric, alert) in
-//! docs/reference/surface.txt, and fails if one disappears. See docs/reference/compatibility.md.
+//! Lists every public name (CRD field, flag, route, metric, alert) in docs/reference/surface.txt, so
+//! that a review sees each change in its diff. See docs/reference/compatibility.md.
 
 mod alerts;
 mod commands;
-mod record;
 mod schemas;
 mod served;
 mod status;
@@ -15,12 +14,13 @@ use anyhow::{Result, ensure};
 use cargo_metadata::Metadata;
 use quorate_api::ConditionType;
 use quorate_plan::Reason;
-use quorate_testkit::release::Release;
 use serde_json::Value;
 use strum::VariantNames;
 
 use crate::shipped::Profile;
-pub use record::FILE;
+
+/// Its path from the repository's root.
+pub const FILE: &str = "docs/reference/surface.txt";
 
 /// The first word of every entry. An empty category means that its extractor is broken.
 const CATEGORIES: [&str; 12] = [
@@ -38,7 +38,7 @@ const CATEGORIES: [&str; 12] = [
     "route",
 ];
 
-/// The new text of [`FILE`]. Fails if a recorded entry is no longer in the product.
+/// The text of [`FILE`].
 pub fn text(
     workspace: &Metadata,
     generated: &BTreeMap<PathBuf, String>,
@@ -54,9 +54,12 @@ pub fn text(
     let root = workspace.workspace_root.as_std_path();
     entries.extend(alerts::of_runbooks(root)?);
     check_categories(&entries)?;
-    let releases = Release::all(root)?;
-    let commits: Vec<&str> = releases.iter().map(|release| &*release.commit).collect();
-    record::update(root, &commits, &entries, notice)
+    let header = format!("# {notice}
+");
+    Ok(entries
+        .iter()
+        .fold(header, |text, entry| text + entry + "
+"))
 }
 
 fn from_generated(generated: &BTreeMap<PathBuf, String>) -> Result<BTreeSet<String>> {

@@ -1,7 +1,7 @@
 //! Backward compatibility check: lists the commands, flags, environment variables and configuration keys of the shipped binaries,
 //! from their `-h` output.
 //!
-//! Each becomes one line in the list of public names that a later release must keep (docs/reference/compatibility.md).
+//! Each becomes one line in the list of public names (docs/reference/compatibility.md).
 
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
