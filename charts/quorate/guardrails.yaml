@@ -2,14 +2,14 @@
 # Each expression is true for a resource that complies, and is skipped for the kinds in `exempt`.
 tls:
   exempt: [WebApp]
-  expression: has(object.spec.tls)
-  message: set spec.tls
+  expression: "!has(object.spec.tls) || !has(object.spec.tls.clients) || object.spec.tls.clients != 'Plaintext'"
+  message: remove spec.tls.clients
 
 authentication:
   # A JobQueue always requires tokens.
   exempt: [WebApp, JobQueue]
-  expression: has(object.spec.auth) || has(object.spec.acl)
-  message: set spec.auth
+  expression: "!has(object.spec.auth) || !has(object.spec.auth.anonymous) || !object.spec.auth.anonymous || has(object.spec.acl)"
+  message: remove spec.auth.anonymous
 
 backups:
   exempt: [WebApp, Cache, RateLimiter]
@@ -23,8 +23,8 @@ members:
     object.kind == 'RaftCluster' ? object.spec.?members.orValue(3) >= 3 :
     object.kind == 'CommitLog' ? object.spec.?brokers.orValue(1) >= 3 :
     object.kind == 'RateLimiter' ? object.spec.?replicas.orValue(1) >= 3 :
-    object.kind == 'Cache' ? object.spec.?mode.orValue('') in ['Cluster', 'Replicated'] && object.spec.?replicas.orValue(1) >= 1 &&
-    object.spec.?shards.orValue(1) * (object.spec.?replicas.orValue(1) + 1) >= 3 :
+    object.kind == 'Cache' ? object.spec.?mode.orValue('') in ['Cluster', 'Replicated'] && object.spec.?replicas.orValue(2) >= 1 &&
+    object.spec.?shards.orValue(1) * (object.spec.?replicas.orValue(2) + 1) >= 3 :
     object.kind == 'GeoStore' ? !has(object.spec.regions) ||
     object.spec.regions.map(it, int(it.?members.orValue(object.spec.?replicas.orValue(1)))).sum() >= 3 :
     object.spec.?replicas.orValue(3) >= 3 && object.spec.?replicationFactor.orValue(3) >= 3

@@ -49,7 +49,7 @@ pub async fn disable(call: &Call, _: Empty) -> Result<HeaderResponse> {
     if call.server.access.has_password_file() {
         return Err(Error::other(
             Code::FailedPrecondition,
-            "spec.auth requires authentication; remove that field first",
+            "spec.auth requires authentication; set auth.anonymous first",
         ));
     }
     change(call, AuthOp::Enable(false)).await
