@@ -53,6 +53,7 @@ async fn compare_server(
     may_skip: bool,
 ) -> Result<Outcome> {
     source.discover().await.context("the source failed")?;
+    source.ensure_linked().await?;
     read_both(&source, target, may_skip)
         .await?
         .finish(target.time().await?)

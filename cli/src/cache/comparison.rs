@@ -3,17 +3,17 @@
 //! Each side is read once, in its own order. A key's name, expiry and digest go to one of several
 //! temporary files, chosen by the name's hash. The files are then matched one at a time.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Seek, Write};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
-use quorate_cache_formats::Value;
 use quorate_cache_formats::file::{KeyValue, Record};
 
-use super::digest::{digest, hash};
+use super::digest::hash;
+use super::fingerprint::{Field, Fingerprint, NEVER, read_numbers, write_numbers};
 use super::key_list::KeyList;
 use super::progress::{Progress, say};
 use super::snapshot::RdbFile;
@@ -25,8 +25,6 @@ const PARTITIONS: u64 = 128;
 const MAX_PASS_BYTES: u64 = if cfg!(test) { 1 << 10 } else { 32 << 20 };
 /// Allows for clock skew, and for the time between the source's `TIME` and `PTTL`.
 const EXPIRY_TOLERANCE_MS: u64 = 2000;
-/// The expiry of a key without one. Redis's times end at `i64::MAX`.
-const NEVER: u64 = u64::MAX;
 /// A Cache before release 0.6 stores this time instead of any later one.
 const OLD_MAX_EXPIRY: u64 = (1 << 48) - 1;
 const FAILURE: &str = "cannot store the comparison in TMPDIR";
@@ -34,14 +32,6 @@ const FAILURE: &str = "cannot store the comparison in TMPDIR";
 const SOURCE: u64 = 0;
 const TARGET: u64 = 1;
 const DELETED: u64 = 2;
-
-#[derive(Clone, Copy, Default)]
-struct Fingerprint {
-    digest: u64,
-    expires_at_ms: u64,
-    /// When the first field of a hash expires.
-    field_expires_at_ms: u64,
-}
 
 /// What one side has said about a key.
 struct Observation {
@@ -54,50 +44,33 @@ struct Observation {
 
 impl Observation {
     fn of(side: u64, entry: &KeyValue) -> Self {
-        let fields = match &entry.value {
-            Value::VolatileHash(fields) => &fields[..],
-            _ => &[],
-        };
-        let field_expiries = fields.iter().map(|(.., expiry)| *expiry);
         Self {
             side,
             key: (entry.database, entry.key.clone()),
-            fingerprint: Fingerprint {
-                digest: digest(&entry.value),
-                expires_at_ms: entry.expires_at_ms.unwrap_or(NEVER),
-                field_expires_at_ms: field_expiries.flatten().min().unwrap_or(NEVER),
-            },
+            fingerprint: Fingerprint::of(entry),
             objection: String::new(),
         }
     }
 
     fn write(&self, out: &mut impl Write) -> io::Result<()> {
-        let header = [
-            self.side,
-            self.key.0,
-            self.fingerprint.digest,
-            self.fingerprint.expires_at_ms,
-            self.fingerprint.field_expires_at_ms,
-            self.key.1.len() as u64,
-            self.objection.len() as u64,
-        ];
-        out.write_all(header.map(u64::to_le_bytes).as_flattened())?;
-        out.write_all(&self.key.1)?;
+        let (database, name) = &self.key;
+        write_numbers(
+            out,
+            [
+                self.side,
+                *database,
+                name.len() as u64,
+                self.objection.len() as u64,
+            ],
+        )?;
+        self.fingerprint.write(out)?;
+        out.write_all(name)?;
         out.write_all(self.objection.as_bytes())
     }
 
     fn read(input: &mut impl Read) -> io::Result<Self> {
-        let mut header = [[0; 8]; 7];
-        input.read_exact(header.as_flattened_mut())?;
-        let [
-            side,
-            database,
-            digest,
-            expires_at_ms,
-            field_expires_at_ms,
-            name_bytes,
-            objection_bytes,
-        ] = header.map(u64::from_le_bytes);
+        let [side, database, name_bytes, objection_bytes] = read_numbers(input)?;
+        let fingerprint = Fingerprint::read(input)?;
         let mut read = |length| {
             let mut bytes = vec![0; length as usize];
             input.read_exact(&mut bytes).map(|()| bytes)
@@ -105,11 +78,7 @@ impl Observation {
         Ok(Self {
             side,
             key: (database, read(name_bytes)?),
-            fingerprint: Fingerprint {
-                digest,
-                expires_at_ms,
-                field_expires_at_ms,
-            },
+            fingerprint,
             objection: String::from_utf8(read(objection_bytes)?).map_err(io::Error::other)?,
         })
     }
@@ -118,19 +87,21 @@ impl Observation {
 /// All observations of one key.
 #[derive(Default)]
 struct Pair {
-    source: Option<Fingerprint>,
+    /// `SCAN` may repeat a key, and two files may both have it.
+    sources: Vec<Fingerprint>,
     target: Option<Fingerprint>,
     objection: String,
-    /// Two files or shards of the source disagree, so the target has lost one of their values.
-    is_ambiguous: bool,
     was_deleted: bool,
+    /// As in [`Field::name`].
+    deleted_fields: HashSet<u64>,
 }
 
 enum Verdict<'a> {
     Equal,
     /// Equal, except that the target is an old Cache that cannot store the expiry.
     Shortened,
-    /// The key has expired or was deleted, possibly between the reads of the two sides.
+    /// The key, or every field that differs, has expired or was deleted. That may have happened
+    /// between the reads of the two sides.
     Gone,
     Skipped(&'a str),
     Different(&'static str),
@@ -140,45 +111,69 @@ impl Pair {
     fn add(&mut self, side: u64, fingerprint: Fingerprint, objection: String) {
         match side {
             SOURCE => {
-                // `SCAN` may repeat a key, which is no ambiguity.
-                let earlier = self.source.replace(fingerprint);
-                self.is_ambiguous |= earlier.is_some_and(|it| it.digest != fingerprint.digest);
+                self.sources.push(fingerprint);
                 self.objection = objection;
             }
             TARGET => self.target = Some(fingerprint),
-            _ => self.was_deleted = true,
+            _ if fingerprint.fields.is_empty() => self.was_deleted = true,
+            _ => self
+                .deleted_fields
+                .extend(fingerprint.fields.iter().map(|it| it.name)),
         }
     }
 
     fn verdict(&self, now_ms: u64) -> Verdict<'_> {
-        let verdict = match (self.source, self.target) {
-            _ if self.was_deleted => return Verdict::Gone,
-            _ if self.is_ambiguous => Verdict::Different("several values in the source"),
+        if self.was_deleted {
+            return Verdict::Gone;
+        }
+        let verdict = self.compare(|it| Some(it.digest));
+        if matches!(verdict, Verdict::Equal) {
+            return verdict;
+        }
+        let past_ms = now_ms + EXPIRY_TOLERANCE_MS;
+        if self
+            .sources
+            .iter()
+            .chain(&self.target)
+            .all(|it| it.expires_at_ms <= past_ms)
+        {
+            return Verdict::Gone;
+        }
+        match self.compare(|it| it.remaining(past_ms, &self.deleted_fields)) {
+            Verdict::Equal => Verdict::Gone,
+            verdict => verdict,
+        }
+    }
+
+    /// A copy without a digest counts as absent.
+    fn compare(&self, digest: impl Fn(&Fingerprint) -> Option<u64>) -> Verdict<'_> {
+        let summary = |it: &Fingerprint| Some((digest(it)?, it.expires_at_ms));
+        let source = self.sources.last().and_then(summary);
+        // The target has lost one of their values.
+        let is_ambiguous = self
+            .sources
+            .windows(2)
+            .any(|it| digest(&it[0]) != digest(&it[1]));
+        match (source, self.target.as_ref().and_then(summary)) {
+            _ if is_ambiguous => Verdict::Different("several values in the source"),
+            (None, None) => Verdict::Gone,
             (None, _) => Verdict::Different("only in the target"),
             (_, None) if self.objection.is_empty() => Verdict::Different("missing in the target"),
             (_, None) => Verdict::Skipped(&self.objection),
-            (Some(source), Some(target)) if source.digest != target.digest => {
+            (Some((source, _)), Some((target, _))) if source != target => {
                 Verdict::Different("value")
             }
-            (Some(source), Some(target)) => match (source.expires_at_ms, target.expires_at_ms) {
-                (source, target) if source.abs_diff(target) <= EXPIRY_TOLERANCE_MS => {
-                    return Verdict::Equal;
-                }
-                (source @ OLD_MAX_EXPIRY.., OLD_MAX_EXPIRY) if source != NEVER => {
-                    Verdict::Shortened
-                }
-                _ => Verdict::Different("expiry"),
-            },
-        };
-        let copies = || self.source.iter().chain(&self.target);
-        let is_past = |at_ms: u64| at_ms <= now_ms + EXPIRY_TOLERANCE_MS;
-        // Only one side may still have a field that has expired, and with it the whole key.
-        if copies().all(|it| is_past(it.expires_at_ms))
-            || copies().any(|it| is_past(it.field_expires_at_ms))
-        {
-            Verdict::Gone
-        } else {
-            verdict
+            (Some((_, source)), Some((_, target)))
+                if source.abs_diff(target) <= EXPIRY_TOLERANCE_MS =>
+            {
+                Verdict::Equal
+            }
+            (Some((_, source @ OLD_MAX_EXPIRY..)), Some((_, OLD_MAX_EXPIRY)))
+                if source != NEVER =>
+            {
+                Verdict::Shortened
+            }
+            _ => Verdict::Different("expiry"),
         }
     }
 }
@@ -228,12 +223,19 @@ impl Comparison {
     }
 
     /// Excuses a key that the source has deleted since the start, as by eviction. The caller
-    /// deletes it in the target.
-    pub fn add_deleted(&self, key: &Key) -> Result<()> {
+    /// deletes it in the target. With `fields`, it excuses only those fields of a hash.
+    pub fn add_deleted(&self, key: &Key, fields: &[&[u8]]) -> Result<()> {
+        let fields = fields
+            .iter()
+            .map(|name| Field::new(name, b"", None))
+            .collect();
         self.add(&Observation {
             side: DELETED,
             key: key.clone(),
-            fingerprint: Fingerprint::default(),
+            fingerprint: Fingerprint {
+                fields,
+                ..Fingerprint::default()
+            },
             objection: String::new(),
         })
     }
@@ -252,6 +254,10 @@ impl Comparison {
             })
         };
         tokio::task::spawn_blocking(read).await?
+    }
+
+    pub fn is_source_empty(&self) -> bool {
+        self.lock().counts[SOURCE as usize] == 0
     }
 
     fn lock(&self) -> MutexGuard<'_, Partitions> {
@@ -298,12 +304,12 @@ impl Comparison {
             for pass in 0..passes {
                 let is_included =
                     |key: &Key| passes == 1 || hash(key) / PARTITIONS % passes == pass;
-                for (key, pair) in read_pairs(&file, is_included).context(FAILURE)? {
+                for (key, mut pair) in read_pairs(&file, is_included).context(FAILURE)? {
                     let verdict = pair.verdict(now_ms);
                     let is_unequal = matches!(verdict, Verdict::Different(_) | Verdict::Gone);
                     outcome.add(&key, verdict)?;
                     if is_unequal {
-                        let source = pair.source.unwrap_or_default();
+                        let source = pair.sources.pop().unwrap_or_default();
                         let state = hash((
                             &key,
                             source.digest,
@@ -477,6 +483,62 @@ mod tests {
     }
 
     #[test]
+    fn an_expired_or_deleted_field_excuses_only_itself() {
+        // `x` has expired, `v` expires later, and the source has deleted `d`. Upper case is another value.
+        let hash = |names: &str| {
+            let fields = names.bytes().map(|it| {
+                let expiry = [(b'x', NOW), (b'v', LATER)]
+                    .into_iter()
+                    .find(|(name, _)| *name == it);
+                (
+                    vec![it.to_ascii_lowercase()],
+                    vec![it],
+                    expiry.map(|(_, at)| at),
+                )
+            });
+            let value = if names.contains(['x', 'v']) {
+                Value::VolatileHash(fields.collect())
+            } else {
+                Value::Hash(fields.map(|(name, value, _)| (name, value)).collect())
+            };
+            KeyValue {
+                value,
+                ..entry("k", ("", NEVER))
+            }
+        };
+        for (source, target, expected) in [
+            ("ax", "a", ""),
+            ("av", "avx", ""),
+            ("ad", "a", ""),
+            ("x", "", ""),
+            ("", "xd", ""),
+            ("ax", "", "different: missing in the target"),
+            ("x", "ax", "different: only in the target"),
+            ("ax", "Ax", "different: value"),
+            ("abx", "a", "different: value"),
+            ("avx", "a", "different: value"),
+            ("ax", "aX", "different: value"),
+            ("ad", "A", "different: value"),
+        ] {
+            let comparison = start(false);
+            for (side, names) in [(SOURCE, source), (TARGET, target)] {
+                if !names.is_empty() {
+                    comparison
+                        .add(&Observation::of(side, &hash(names)))
+                        .unwrap();
+                }
+            }
+            comparison.add_deleted(&(3, "k".into()), &[b"d"]).unwrap();
+            let text = lines(&mut comparison.finish(NOW).unwrap());
+            assert_eq!(
+                text.split(" (").next(),
+                Some(expected),
+                "{source} and {target}"
+            );
+        }
+    }
+
+    #[test]
     fn every_key_is_matched_once_in_any_order() {
         let comparison = start(false);
         let numbered = |number: u32| entry(&number.to_string(), ("a", NEVER));
@@ -485,9 +547,9 @@ mod tests {
             comparison.add_target(&numbered(5001 - number)).unwrap();
         }
         for evicted in ["1", "5001"] {
-            comparison.add_deleted(&(3, evicted.into())).unwrap();
+            comparison.add_deleted(&(3, evicted.into()), &[]).unwrap();
         }
-        comparison.add_deleted(&(4, "0".into())).unwrap();
+        comparison.add_deleted(&(4, "0".into()), &[]).unwrap();
         let mut outcome = comparison.finish(NOW).unwrap();
         assert_eq!((outcome.equal, outcome.gone), (4998, 3));
         assert_eq!(

@@ -78,8 +78,13 @@ impl Reply {
 
     /// A numeric field of the reply to `INFO`.
     pub fn field(&self, name: &str) -> Option<u64> {
+        self.text_field(name)?.parse().ok()
+    }
+
+    /// A field of the reply to `INFO`.
+    pub fn text_field(&self, name: &str) -> Option<&str> {
         let mut lines = self.text().lines();
-        lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(':')?.parse().ok())
+        lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
     }
 }
 

@@ -13,6 +13,7 @@ use super::follower::Follower;
 use super::progress::{Progress, say};
 use super::retry::transient;
 use super::source::Source;
+use super::source_guard::AWAITS_PING;
 use super::support::Unsupported;
 use super::target::Target;
 
@@ -182,8 +183,7 @@ impl Cutover<'_> {
         for (shard, offset) in offsets.iter().enumerate() {
             let mut progress = Progress::new();
             while self.followers[shard].is_replica && self.followers[shard].offset() == *offset {
-                progress
-                    .update(|| "the source is a replica: waiting for a ping of its primary".into());
+                progress.update(|| AWAITS_PING.into());
                 self.step().await?;
             }
         }

@@ -117,10 +117,13 @@ impl<'a> Follower<'a> {
         self.writes += writes.iter().filter(|it| !it.may_be_expiry()).count() as u64;
         if let Some(comparison) = &self.comparison {
             for write in writes.iter().filter(|it| it.may_be_expiry()) {
-                write
-                    .keys
-                    .iter()
-                    .try_for_each(|key| comparison.add_deleted(key))?;
+                let mut fields = Vec::new();
+                if !write.is_deletion() {
+                    fields.extend(write.request.args().from(2).iter());
+                }
+                for key in &write.keys {
+                    comparison.add_deleted(key, &fields)?;
+                }
             }
         }
         replay(writes, &mut self.stale, target).await?;

@@ -16,9 +16,10 @@ use super::progress::say;
 use super::replication::PsyncRefused;
 use super::retry::Transient;
 use super::scan_copy::{LIMITATION, ScanCopy};
-use super::sizing::check_memory;
+use super::sizing::{check_libraries, check_memory};
 use super::snapshot::{RdbFile, Snapshot, Totals};
 use super::source::Source;
+use super::source_guard::{BECAME_EMPTY, History};
 use super::support::{TargetKind, Unsupported};
 use super::target::{Target, TargetResource};
 
@@ -59,6 +60,7 @@ struct Import<'a> {
     args: &'a ImportArgs,
     resource: TargetResource,
     phase: Phase,
+    history: History,
     unsupported: Unsupported,
     /// Of the keys in the snapshots that this attempt has checked.
     memory: MemoryEstimate,
@@ -81,6 +83,7 @@ impl<'a> Import<'a> {
             args,
             resource,
             phase: Phase::Connecting,
+            history: History::default(),
             unsupported: Unsupported::new(args.common.skip_unsupported),
             memory: MemoryEstimate::default(),
             interrupt: None,
@@ -91,6 +94,10 @@ impl<'a> Import<'a> {
         let started = Instant::now();
         self.unsupported = Unsupported::new(self.unsupported.may_skip);
         self.memory = MemoryEstimate::default();
+        if self.phase < Phase::Writing {
+            // The target has none of the source's keys to protect yet.
+            self.history = History::default();
+        }
         // Before the source forks for nothing.
         self.connect().await?;
         let compared = match source {
@@ -128,14 +135,22 @@ impl<'a> Import<'a> {
     }
 
     /// Returns the empty target if the keys fit, or `None` for a dry run.
-    async fn prepare(&mut self, Totals { keys, bytes }: Totals) -> Result<Option<Target>> {
-        // A source without persistence restarts empty. The target then has the only copy.
+    async fn prepare(&mut self, source: Option<&Source>, totals: Totals) -> Result<Option<Target>> {
+        let Totals {
+            keys,
+            bytes,
+            library_bytes,
+        } = totals;
+        if let Some(source) = source {
+            self.history.check(&mut source.connect().await?).await?;
+            source.ensure_linked().await?;
+        }
         ensure!(
             self.phase < Phase::Writing
                 || keys > 0
-                || self.args.common.from.is_none()
+                || source.is_none()
                 || self.connect().await?.is_empty().await?,
-            "the source has become empty, so the target keeps the keys that it has"
+            BECAME_EMPTY
         );
         say(&format!(
             "found {keys} keys with {} MiB of data",
@@ -146,6 +161,7 @@ impl<'a> Import<'a> {
         if target.limits.kind != TargetKind::GeoStore {
             let spec = &self.resource.access.resource()["spec"];
             check_memory(self.memory.bytes(), spec, &mut target).await?;
+            check_libraries(library_bytes, &mut target).await?;
         }
         if self.args.dry_run {
             return Ok(None);
@@ -171,7 +187,7 @@ impl<'a> Import<'a> {
                 &mut self.memory,
             )?);
         }
-        let Some(mut target) = self.prepare(Totals::of(&snapshots)).await? else {
+        let Some(mut target) = self.prepare(None, Totals::of(&snapshots)).await? else {
             return Ok(None);
         };
         for snapshot in &snapshots {
@@ -209,7 +225,7 @@ impl<'a> Import<'a> {
             snapshots.push(snapshot);
             followers.push(follower);
         }
-        let Some(mut target) = self.prepare(Totals::of(&snapshots)).await? else {
+        let Some(mut target) = self.prepare(Some(source), Totals::of(&snapshots)).await? else {
             return Ok(None);
         };
         for snapshot in snapshots {
@@ -232,14 +248,16 @@ impl<'a> Import<'a> {
         crate::warn(LIMITATION);
         let mut copy = ScanCopy {
             source,
+            history: &mut self.history,
             unsupported: &mut self.unsupported,
         };
         let totals = copy.check(&self.resource.limits, &mut self.memory).await?;
-        let Some(mut target) = self.prepare(totals).await? else {
+        let Some(mut target) = self.prepare(Some(source), totals).await? else {
             return Ok(None);
         };
         let mut copy = ScanCopy {
             source,
+            history: &mut self.history,
             unsupported: &mut self.unsupported,
         };
         copy.load(&mut target).await?;

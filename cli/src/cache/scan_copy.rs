@@ -5,7 +5,7 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use quorate_cache_formats::file::KeyValue;
 use quorate_cache_formats::memory::MemoryEstimate;
 use quorate_cache_formats::payload;
@@ -19,6 +19,7 @@ use super::libraries;
 use super::progress::{Progress, say};
 use super::snapshot::{MAX_VALUE_MEMORY, Totals};
 use super::source::Source;
+use super::source_guard::{AWAITS_PING, BECAME_EMPTY, History, is_replica};
 use super::source_reads::{self, DUMP_KEYS};
 use super::stale_keys::Key;
 use super::support::{TargetKind, TargetLimits, Unsupported};
@@ -31,16 +32,15 @@ const MAX_REPEATS: usize = 3;
 
 pub(super) struct ScanCopy<'a> {
     pub source: &'a Source,
+    pub history: &'a mut History,
     pub unsupported: &'a mut Unsupported,
 }
 
 impl ScanCopy<'_> {
-    /// A new connection to each shard. The source may close an idle one between two passes.
-    async fn connect(&self) -> Result<Vec<Connection>> {
-        let mut shards = Vec::new();
-        for primary in self.source.primaries().await? {
-            shards.push(self.source.dial(&primary).await?);
-        }
+    /// Connections to shards that still have the data that was copied so far.
+    async fn connect(&mut self) -> Result<Vec<Connection>> {
+        let mut shards = self.source.connect().await?;
+        self.history.check(&mut shards).await?;
         Ok(shards)
     }
 
@@ -60,16 +60,21 @@ impl ScanCopy<'_> {
             source_reads::read_all(&mut shard, check)
                 .await
                 .context("the source failed")?;
-            for code in read_libraries(&mut shard).await? {
-                if limits.kind == TargetKind::GeoStore {
-                    self.unsupported.add_library(&code)?;
-                }
+            let libraries = read_libraries(&mut shard).await?;
+            if limits.kind == TargetKind::GeoStore {
+                libraries
+                    .iter()
+                    .try_for_each(|code| self.unsupported.add_library(code))?;
+            } else {
+                totals.add_libraries(&libraries);
             }
         }
         Ok(totals)
     }
 
     pub async fn load(&mut self, target: &mut Target) -> Result<()> {
+        // A library that the target refuses must show now, and not while the applications are stopped.
+        self.copy_libraries(target).await?;
         let mut progress = Progress::new();
         let mut copied = 0;
         for mut shard in self.connect().await? {
@@ -105,13 +110,16 @@ impl ScanCopy<'_> {
         let mut previous = 0;
         let mut repeats = 0;
         loop {
+            self.await_primaries().await?;
             let comparison = read_both(self.source, target, self.unsupported.may_skip).await?;
+            let is_source_empty = comparison.is_source_empty();
             let mut keys = Vec::new();
             let mut state = 0;
             let outcome = comparison.finish_with(target.time().await?, |key, key_state| {
                 keys.push(key);
                 state ^= key_state;
             })?;
+            ensure!(!is_source_empty || outcome.check().is_ok(), BECAME_EMPTY);
             // Also after the last comparison, which cannot tell whether a key that is expiring has changed.
             self.copy(keys, target).await?;
             target.check_evictions().await?;
@@ -123,6 +131,21 @@ impl ScanCopy<'_> {
             }
             say("copied the keys that differ; if this repeats, the source still has writers");
         }
+    }
+
+    /// Waits until each replica has passed on something new, such as its primary's ping.
+    async fn await_primaries(&mut self) -> Result<()> {
+        for mut shard in self.connect().await? {
+            let mut progress = Progress::new();
+            let mut info = shard.call("INFO replication").await?;
+            let offset = info.field("master_repl_offset");
+            while is_replica(&info) && source_reads::offset_in(&info).map(Some)? == offset {
+                progress.update(|| AWAITS_PING.into());
+                tokio::time::sleep(POLL_INTERVAL).await;
+                info = shard.call("INFO replication").await?;
+            }
+        }
+        Ok(())
     }
 
     async fn copy(&mut self, mut keys: Vec<Key>, target: &mut Target) -> Result<()> {
@@ -144,7 +167,7 @@ impl ScanCopy<'_> {
         self.unsupported.check()
     }
 
-    async fn copy_libraries(&self, target: &mut Target) -> Result<()> {
+    async fn copy_libraries(&mut self, target: &mut Target) -> Result<()> {
         if target.limits.kind == TargetKind::GeoStore {
             return Ok(());
         }

@@ -11,6 +11,8 @@ const MIB: u64 = 1 << 20;
 const ERROR_DIVISOR: u64 = 10;
 /// The most that an empty member uses, with the buffers of persistence.
 const MAX_SERVER_BYTES: u64 = 64 * MIB;
+/// A member's function libraries may take 1/N of its memory.
+const LIBRARIES_DIVISOR: u64 = 64;
 
 /// The memory of all shards.
 struct Room {
@@ -40,7 +42,7 @@ pub(super) async fn check_memory(estimate: u64, spec: &Value, target: &mut Targe
     let has_backlog = spec["mode"] == "Cluster" || spec["mode"] == "Replicated";
     let has_headroom = spec["eviction"]
         .as_str()
-        .is_some_and(|it| it == "NoEviction" || it.starts_with("Volatile"));
+        .is_none_or(|it| it == "NoEviction" || it.starts_with("Volatile"));
     let room = Room {
         shards: infos.len() as u64,
         memory: values("maxmemory").sum(),
@@ -71,6 +73,18 @@ pub(super) async fn check_memory(estimate: u64, spec: &Value, target: &mut Targe
     if estimate + error > room.bytes() {
         crate::warn(&format!("the keys may not fit: {advice}"));
     }
+    Ok(())
+}
+
+/// Fails if a member cannot hold function libraries of this size.
+pub(super) async fn check_libraries(bytes: u64, target: &mut Target) -> Result<()> {
+    let infos = target.broadcast("INFO").await?;
+    let memory = infos.iter().filter_map(|it| it.field("maxmemory")).min();
+    ensure!(
+        memory.is_none_or(|memory| bytes <= memory / LIBRARIES_DIVISOR),
+        "the function libraries do not fit: raise spec.memory to {}Mi or more",
+        (bytes * LIBRARIES_DIVISOR).div_ceil(MIB) + 1
+    );
     Ok(())
 }
 

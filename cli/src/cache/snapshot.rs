@@ -77,6 +77,8 @@ pub(super) struct Totals {
     pub keys: u64,
     /// Their names and contents.
     pub bytes: u64,
+    /// The source code of the function libraries, of the shard with the most.
+    pub library_bytes: u64,
 }
 
 impl Totals {
@@ -97,10 +99,20 @@ impl Totals {
         Ok(())
     }
 
+    /// Counts the libraries of one shard.
+    pub fn add_libraries(&mut self, libraries: &[Vec<u8>]) {
+        let bytes: usize = libraries.iter().map(Vec::len).sum();
+        self.library_bytes = self.library_bytes.max(bytes as u64);
+    }
+
     pub fn of(snapshots: &[Snapshot]) -> Self {
         Self {
             keys: snapshots.iter().map(|it| it.totals.keys).sum(),
             bytes: snapshots.iter().map(|it| it.totals.bytes).sum(),
+            library_bytes: snapshots
+                .iter()
+                .map(|it| it.totals.library_bytes)
+                .fold(0, u64::max),
         }
     }
 }
@@ -148,6 +160,7 @@ impl Snapshot {
                 Record::Aux(..) => {}
             }
         }
+        totals.add_libraries(&libraries);
         Ok(Self {
             rdb,
             totals,

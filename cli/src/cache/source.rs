@@ -12,6 +12,7 @@ use super::args::CommonArgs;
 use super::connection::Connection;
 use super::retry::transient;
 use super::slots::{Address, SlotMap, slot};
+use super::source_guard::ensure_linked;
 use crate::outbound::outbound;
 
 /// A flag would show the password in the process list.
@@ -96,6 +97,23 @@ impl Source {
             return Err(transient("slots of the source have moved"));
         }
         Ok(map.primaries)
+    }
+
+    /// A new connection to each shard. The source may close an idle one between two passes.
+    pub async fn connect(&self) -> Result<Vec<Connection>> {
+        let mut shards = Vec::new();
+        for primary in self.primaries().await? {
+            shards.push(self.dial(&primary).await?);
+        }
+        Ok(shards)
+    }
+
+    /// Fails if a shard is a replica that has lost its primary.
+    pub async fn ensure_linked(&self) -> Result<()> {
+        for mut shard in self.connect().await? {
+            ensure_linked(&shard.call("INFO replication").await?)?;
+        }
+        Ok(())
     }
 
     /// The index of a key's shard.

@@ -257,6 +257,48 @@ def guarded_source(version=None):
     assert "--count-as-replica" in job.output(1)
 
 
+def restarted_source(version=None):
+    """The source comes back with a few new keys, so the target has the only copy of the others."""
+    for mode in [["--scan"], []]:
+        source = Server(version)
+        source.client.mset(dict.fromkeys(range(100), "old"))
+        job = Import("demo", "--flush", "--from", source.url, *mode)
+        job.wait_for("following")
+        with job.paused():
+            source.process.kill()
+            source.process.wait()
+            Server(version, host=source.host).client.set("new", 1)
+        job.process.terminate()
+        assert "has restarted" in job.output(1)
+        assert connect(url_of()).dbsize() == 100
+
+
+def scanned_replica(version=None):
+    source = Server(version, "--repl-ping-replica-period", "1")
+    source.client.set("kept", 1)
+    replica = Server(version, "--replicaof", source.host, "6379")
+    eventually(lambda: replica.client.info()["master_link_status"] == "up")
+    job = Import("demo", "--flush", "--scan", "--from", replica.url)
+    job.wait_for("not following")
+    replica.client.config_set("masterauth", "wrong")
+    source.client.config_set("requirepass", "sesame")
+    source.client.client_kill_filter(_type="slave")
+    source.client.set("late", 1)
+    eventually(lambda: replica.client.info()["master_link_status"] == "down")
+    assert "lost its primary" in compare("demo", "--from", replica.url, code=1)
+    job.process.terminate()
+    job.wait_for("waiting for a ping")
+    replica.client.config_set("masterauth", "sesame")
+    assert "verified 2 keys" in job.output()
+
+
+def large_library(version=None):
+    source = Server(version)
+    source.client.function_load(library("large") + "\n--" + "x" * (5 << 20))
+    for mode in [["--scan"], []]:
+        assert "libraries do not fit" in Import("demo", "--dry-run", "--from", source.url, *mode).output(1)
+
+
 def lag_and_restarts():
     source = Server("valkey", "--repl-backlog-size", "16384")
     source.client.hset("session", "user", "ada")
@@ -431,6 +473,9 @@ for scenario in [
     append_only_files,
     user_without_sync,
     guarded_source,
+    restarted_source,
+    scanned_replica,
+    large_library,
     versions,
     lag_and_restarts,
     refusals,

@@ -43,6 +43,15 @@ fn an_import_finishes_only_if_all_keys_are_equal_and_keeps_its_source_safe() -> 
 }
 
 #[test]
+fn an_import_trusts_no_source_that_has_restarted_or_lost_its_primary() -> Result<()> {
+    quorate_requirements::require!(REDIS_TOOLS);
+    run_script(
+        &format!("PYTHONPATH='{}'", redis_py_path()?),
+        "imports.py restarted_source scanned_replica large_library",
+    )
+}
+
+#[test]
 fn a_source_without_psync_is_scanned_and_a_drained_queue_is_copied_once() -> Result<()> {
     quorate_requirements::require!(REDIS_TOOLS);
     run_script(

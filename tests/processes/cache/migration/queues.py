@@ -54,6 +54,8 @@ def kill(*pods):
 
 with CLEANUP:
     manifest = re.search("```yaml\n(.*?)```", GUIDE.read_text(), re.DOTALL)[1]
+    if IN_CLUSTER:
+        manifest += "  auth: { anonymous: true }\n  tls: { clients: Plaintext }\n"
     run(*QUORATE, "apply", "-f", "-", input=manifest)
     wait_ready(CACHE)
     valkey = Server("valkey")
