@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use clap::{Args, ValueEnum};
 use quorate_kafka::apis::{Acl, AclFilter, CreateAclsRequest, DeleteAclsRequest};
 use quorate_kind_clients::commit_log::client::{Client, check};
-use quorate_kind_clients::table::{lines, printable};
+use quorate_kind_clients::table::lines;
 
 use super::show::row;
 use crate::output::print;
@@ -236,7 +236,7 @@ fn table(acls: &[Acl]) -> String {
         ]));
     }
     rows[1..].sort();
-    printable(&lines(&rows))
+    lines(&rows)
 }
 
 /// The name of a protocol code, or its number if only Apache Kafka has it.

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 /// The spaces between two columns.
 pub const GAP: usize = 3;
 
-/// Lines of aligned columns; an empty cell is shown as `-`.
+/// Lines of aligned columns. An empty cell is shown as `-`, and control characters are escaped.
 pub fn align(rows: &[Vec<String>]) -> Vec<String> {
     Widths::default().align(rows)
 }
@@ -24,7 +24,10 @@ impl Widths {
 
     /// Aligns the rows with each other and with the earlier batches.
     pub fn align(&mut self, rows: &[Vec<String>]) -> Vec<String> {
-        for row in rows {
+        // A line break in a name would forge a row.
+        let cell = |text: &String| escape(text, char::is_control);
+        let rows = Vec::from_iter(rows.iter().map(|row| Vec::from_iter(row.iter().map(cell))));
+        for row in &rows {
             self.0.resize(self.0.len().max(row.len()), 1);
             for (width, cell) in self.0.iter_mut().zip(row) {
                 *width = cell.chars().count().max(*width);
@@ -43,9 +46,13 @@ impl Widths {
 
 /// Escapes the control characters that a terminal would interpret. JSON stays valid and equal.
 pub fn printable(text: &str) -> String {
+    escape(text, |it| it.is_control() && !matches!(it, '\n' | '\t'))
+}
+
+fn escape(text: &str, is_escaped: fn(char) -> bool) -> String {
     let mut escaped = String::with_capacity(text.len());
     for character in text.chars() {
-        if character.is_control() && !matches!(character, '\n' | '\t') {
+        if is_escaped(character) {
             escaped += &format!("\\u{:04x}", u32::from(character));
         } else {
             escaped.push(character);
@@ -92,6 +99,14 @@ mod tests {
         };
         let lines = align(&[row(&["NAME", "X"]), row(&["a", ""]), row(&["longer", "ü"])]);
         assert_eq!(lines, ["NAME     X", "a        -", "longer   ü"]);
+    }
+
+    #[test]
+    fn a_cell_cannot_forge_a_row_or_control_the_terminal() {
+        let rows = [["a\n\x1b[2J", "1"], ["b", "2"]].map(|row| row.map(String::from).to_vec());
+        let table = lines(&rows);
+        assert_eq!(table, "a\\u000a\\u001b[2J   1\nb                  2\n");
+        assert_eq!(printable(&table), table);
     }
 
     #[test]
