@@ -74,7 +74,7 @@ pub(crate) enum Command {
     Status(StatusArgs),
     /// Opens loopback ports to a resource, for clients such as redis-cli, kcat and curl.
     #[command(
-        after_help = "Examples:\n  quorate connect cache/demo --port 6379\n  quorate connect cache/demo -- redis-cli get greeting\n  quorate connect KIND/NAME -- kcat -L"
+        after_help = "Examples:\n  quorate connect cache/demo --port 6379\n  quorate connect cache/demo -- redis-cli get greeting\n  quorate connect raftcluster/demo --shell\n  quorate connect KIND/NAME -- kcat -L"
     )]
     Connect(ConnectArgs),
     /// Serves the web console on a loopback port, with your own rights.
@@ -238,6 +238,10 @@ pub(crate) struct UpArgs {
     /// independently.
     #[arg(long)]
     pub allow_copy: bool,
+    /// New resources that omit `auth` and `tls` serve clients without a password and without TLS.
+    /// Existing resources stay as they are.
+    #[arg(long, env = quorate_local::INSECURE_VARIABLE)]
+    pub insecure: bool,
     /// Prints details: what each step waits for, and which fields have no effect on this machine.
     #[arg(short, long)]
     pub verbose: bool,
@@ -447,6 +451,9 @@ pub(crate) struct DeleteArgs {
     /// Selects objects by label, such as app=a,tier!=b.
     #[arg(short = 'l', long, conflicts_with = "files")]
     pub selector: Option<LabelSelector>,
+    /// Confirms the deletion of a resource whose volumes and data are deleted with it.
+    #[arg(long)]
+    pub delete_data: bool,
     /// Returns without waiting until the object is gone.
     #[arg(long)]
     pub no_wait: bool,

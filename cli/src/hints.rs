@@ -46,6 +46,41 @@ fn quoted(path: &Path) -> String {
     quote(&path.to_string_lossy())
 }
 
+/// What a resource does not ask of its clients. An earlier `up --insecure` may have decided that.
+pub(crate) fn access_line(
+    label: &str,
+    resource_type: &ResourceType,
+    resource: &Value,
+) -> Option<String> {
+    let spec = &resource["spec"];
+    let kind = resource_type.custom.filter(|it| it.has_members())?;
+    let missing = match (
+        spec["auth"]["anonymous"] == true,
+        kind.tls_state(resource).clients_use_tls(),
+    ) {
+        (true, false) => "a password or TLS",
+        (true, true) => "a password",
+        (false, false) => "TLS",
+        (false, true) => return None,
+    };
+    Some(format!("{label} serves clients without {missing}"))
+}
+
+/// Makes each `quorate` in a shell command use this namespace and this state folder flag.
+fn with_flags(command: &str, namespace: &str, folder: &str) -> String {
+    // The kind may have named the namespace itself.
+    let own = namespace_flag(namespace);
+    let namespace = if command.contains(&own) { "" } else { &own };
+    let mut command = format!("({command}");
+    for before in ["(", "| ", "; ", "&& "] {
+        command = command.replace(
+            &format!("{before}quorate "),
+            &format!("{before}quorate{namespace}{folder} "),
+        );
+    }
+    command.split_off(1)
+}
+
 pub(crate) fn next_steps(
     resource_type: &ResourceType,
     resource: &Value,
@@ -60,22 +95,9 @@ pub(crate) fn next_steps(
     };
     let mut lines = vec!["try, in another terminal:".to_owned()];
     lines.extend(path.map(|command| format!("  {command}")));
-    if let Some(secret) = resource_type.certificates(resource) {
-        lines.push(format!(
-            r#"  quorate get secret {secret}{flag} -o json | sed -n 's/.*"ca.crt": "\(.*\)".*/\1/p' | base64 -d > ca.crt"#
-        ));
+    for command in resource_type.example_commands(resource, endpoint) {
+        lines.push(format!("  {}", with_flags(&command, namespace, folder)));
     }
-    lines.extend(
-        resource_type
-            .example_commands(resource, endpoint)
-            .into_iter()
-            .map(|command| match command.strip_prefix("quorate ") {
-                Some(arguments) => format!("  quorate{folder} {arguments}"),
-                None => {
-                    format!("  {command}").replace("$(quorate ", &format!("$(quorate{folder} "))
-                }
-            }),
-    );
     lines.push(format!(
         "  quorate get {} {name}{flag} -o yaml",
         resource_type.singular
@@ -159,6 +181,25 @@ mod tests {
             elsewhere.contains("/a -n elsewhere --state-dir /s --replicas"),
             "{elsewhere}"
         );
-        assert!(elsewhere.contains("127.0.0.2"), "{elsewhere}");
+        assert!(
+            elsewhere.contains(" --state-dir /s connect "),
+            "{elsewhere}"
+        );
+    }
+
+    #[test]
+    fn every_quorate_in_a_command_gets_the_flags() {
+        assert_eq!(
+            with_flags(
+                "echo $(quorate get a) | quorate connect b -- sh",
+                "n",
+                " --state-dir /s"
+            ),
+            "echo $(quorate -n n --state-dir /s get a) | quorate -n n --state-dir /s connect b -- sh"
+        );
+        assert_eq!(
+            with_flags("quorate get a -n n", "n", ""),
+            "quorate get a -n n"
+        );
     }
 }

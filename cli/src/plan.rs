@@ -2,7 +2,7 @@
 
 use quorate_dry_run::{DryRunResult, ObjectDiff};
 use quorate_kind_clients::table::printable;
-use quorate_local::{predict_creation, resource_types};
+use quorate_local::{INSECURE_VARIABLE, predict_creation, resource_types, with_insecure_defaults};
 use quorate_operations::plan::{action_line, final_line, predict};
 use quorate_resource_client::{ClientError, ResourceClient};
 use serde_json::Value;
@@ -49,15 +49,28 @@ async fn plan_document(
 ) -> anyhow::Result<(DryRunResult, &'static str)> {
     let note = " (no `quorate up` is running: everything is new; use -k for Kubernetes)";
     let Some(client) = client else {
-        return Ok((predict_creation(document)?, note));
+        return Ok((predict_on_empty_host(document)?, note));
     };
     match predict(client, document).await {
         Err(error) if matches!(error.downcast_ref(), Some(ClientError::NotRunning(_))) => {
             let document = client.with_default_namespace(document)?;
-            Ok((predict_creation(&document)?, note))
+            Ok((predict_on_empty_host(&document)?, note))
         }
         result => Ok((result?, "")),
     }
+}
+
+/// What an `up` that is started from this environment would do.
+fn predict_on_empty_host(document: &Value) -> anyhow::Result<DryRunResult> {
+    if std::env::var(INSECURE_VARIABLE).is_ok_and(|it| it == "true") {
+        let resource_type = resource_types().writable_type(document)?;
+        return Ok(predict_creation(&with_insecure_defaults(
+            resource_type,
+            document,
+            None,
+        ))?);
+    }
+    Ok(predict_creation(document)?)
 }
 
 fn object_lines(result: &DryRunResult, whole: bool) -> Vec<String> {

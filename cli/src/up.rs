@@ -17,7 +17,7 @@ use tokio::time::MissedTickBehavior;
 use crate::args::UpArgs;
 use crate::console;
 use crate::detach::{INCOMPLETE, STARTED};
-use crate::hints::{namespace_flag, next_steps, path_hint, state_dir_flag};
+use crate::hints::{access_line, namespace_flag, next_steps, path_hint, state_dir_flag};
 use crate::keyboard::{HELP, Key, Keyboard};
 use crate::live::Screen;
 use crate::manifest::{self, Manifest};
@@ -67,6 +67,7 @@ pub(crate) async fn up(state: &Path, args: UpArgs) -> anyhow::Result<()> {
             launcher,
             documents,
             allow_copy: args.allow_copy,
+            insecure: args.insecure,
         },
     )
     .map_err(|error| {
@@ -99,6 +100,10 @@ pub(crate) async fn up(state: &Path, args: UpArgs) -> anyhow::Result<()> {
         up.node().dir.root().display(),
         state_dir_flag(&up.node().dir)
     ));
+    if args.insecure {
+        screen
+            .say("insecure: new resources that omit `auth` and `tls` need no password and no TLS");
+    }
     // The resources run even if the console or Prometheus fails to start.
     let console =
         (!args.no_console).then(|| console::start_for_up(&up.node().dir, console_listener));
@@ -295,8 +300,11 @@ impl Startup {
                 "{label} is ready after {:.1} s",
                 seen.elapsed().as_secs_f64()
             ));
-            next_steps(resource_type, &resource, &self.folder, self.path.as_deref())
+            let steps = next_steps(resource_type, &resource, &self.folder, self.path.as_deref());
+            let access = access_line(&label, resource_type, &resource);
+            access
                 .iter()
+                .chain(&steps)
                 .for_each(|line| screen.say(line));
         }
         rows

@@ -6,6 +6,29 @@ use std::time::Duration;
 use crate::fixture::{Host, name};
 
 #[test]
+fn data_is_deleted_with_its_resource_only_after_a_confirmation() {
+    let mut host = Host::new();
+    host.start_three();
+    let run = |verb: &str, arguments: &[&str]| host.command(verb).args(arguments).output().unwrap();
+    let manifest = host.manifest_with("storage: {retention: {whenDeleted: Delete}}");
+    assert!(
+        run("apply", &["-f", manifest.to_str().unwrap()])
+            .status
+            .success()
+    );
+
+    let refused = run("delete", &["raftcluster/fake"]);
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("--delete-data"));
+    assert!(run("get", &["raftcluster/fake"]).status.success());
+    assert!(
+        run("delete", &["raftcluster/fake", "--delete-data"])
+            .status
+            .success()
+    );
+    assert!(!run("get", &["raftcluster/fake"]).status.success());
+}
+
+#[test]
 fn a_claim_may_be_listed_before_its_pod() {
     let mut host = Host::new();
     host.start_three();

@@ -8,6 +8,7 @@ mod detach;
 mod failures;
 mod fixture;
 mod folders;
+mod insecure;
 mod keys;
 mod kubeconfig;
 mod kubectl;

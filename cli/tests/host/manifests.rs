@@ -202,21 +202,12 @@ fn a_partial_storage_block_keeps_the_stored_size_and_retention() {
             assert!(output.status.success(), "{output:?}");
             let stored = host.json(&[kind, name])["spec"]["storage"].take();
             let values = [&stored["size"], &stored["retention"]["whenDeleted"]];
-            let values = values.map(|value| value.as_str().unwrap()).join(" ");
-            (values, String::from_utf8(output.stderr).unwrap())
+            values.map(|it| it.as_str().unwrap_or("unset")).join(" ")
         };
-        assert_eq!(apply("a", ""), ("1Gi Delete".into(), String::new()));
+        assert_eq!(apply("a", ""), "unset Retain");
         let retain = "storage: {retention: {whenDeleted: Retain}}";
-        assert_eq!(apply("a", retain).0, "1Gi Retain");
-        assert_eq!(apply("a", "").0, "1Gi Retain");
-        assert_eq!(apply("c", "storage: {size: 1Gi}").0, "1Gi Retain");
-        assert_eq!(apply("c", "").0, "1Gi Retain");
-        assert_eq!(apply("c", retain).0, "1Gi Retain");
-        for _ in 0..2 {
-            let (values, warning) = apply("b", "storage: {size: 2Gi}");
-            assert_eq!(values, "2Gi Retain");
-            let expected = "whenDeleted defaults to Retain instead of Delete";
-            assert!(warning.contains(expected), "{warning}");
-        }
+        assert_eq!(apply("b", "storage: {size: 4Gi}"), "4Gi Retain");
+        assert_eq!(apply("b", ""), "4Gi Retain");
+        assert_eq!(apply("b", retain), "4Gi Retain");
     }
 }

@@ -105,8 +105,10 @@ impl ResourceClient {
             self.create_or_patch(&manifest, live.as_ref(), &format!("{STRICT}&dryRun=All"))
                 .await?
         } else {
-            // `quorate up` would ignore `dryRun` and apply the document, so admission runs here.
-            let stored = desired_object(resource_types(), &manifest.document, live.as_ref())?;
+            // `quorate up` would ignore `dryRun` and apply the document.
+            let path = format!("{}/preview", manifest.path);
+            let body = Some((JSON, &manifest.document));
+            let stored = self.request(Method::PATCH, &path, body).await?;
             let differs = |field: &str| {
                 live.as_ref()
                     .is_some_and(|live| live["metadata"][field] != stored["metadata"][field])

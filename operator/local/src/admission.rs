@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use crate::difference::Difference;
 use crate::env::env;
 use crate::fields::audit;
+use crate::insecure::with_insecure_defaults;
 use crate::limits::check;
 use crate::node::Node;
 use crate::ownership::{merge_patch, merged};
@@ -70,12 +71,11 @@ const MAX_CONFLICT_RETRIES: usize = 10;
 pub(crate) fn apply(node: &Node, document: &Value) -> Result<Outcome, StoreError> {
     let resource = node.store.types.writable_type(document)?;
     let key = ObjectKey::of(&resource.plural, document)?;
-    let document = normalized(resource, document)?;
     let metadata = &document["metadata"];
     let any_version = metadata["resourceVersion"].is_null() && metadata["uid"].is_null();
     retry_on_conflict(any_version, || {
         let old = node.store.get(&key);
-        let admitted = admit_manifest(resource, &document, old.as_ref())?;
+        let admitted = desired_on_node(node, document, old.as_ref())?;
         let Some(old) = old else {
             return Ok(Outcome {
                 applied: Applied::Created,
@@ -108,20 +108,26 @@ pub fn desired_object(
 ) -> Result<Value, StoreError> {
     let resource = types.writable_type(document)?;
     let document = normalized(resource, document)?;
-    admit_manifest(resource, &document, old)
-}
-
-fn admit_manifest(
-    resource: &ResourceType,
-    document: &Value,
-    old: Option<&Value>,
-) -> Result<Value, StoreError> {
-    let object = admit(resource, &merged(document, old), old)?;
+    let object = admit(resource, &merged(&document, old), old)?;
     if let Some((kind, old)) = resource.custom.zip(old) {
-        check_consent(kind, old, &object, document)
+        check_consent(kind, old, &object, &document)
             .map_err(|rejected| StoreError::Invalid(rejected.to_string()))?;
     }
     Ok(object)
+}
+
+/// Like [`desired_object`], with the defaults of this `up`.
+pub(crate) fn desired_on_node(
+    node: &Node,
+    document: &Value,
+    old: Option<&Value>,
+) -> Result<Value, StoreError> {
+    let types = node.store.types;
+    if !node.insecure {
+        return desired_object(types, document, old);
+    }
+    let document = with_insecure_defaults(types.writable_type(document)?, document, old);
+    desired_object(types, &document, old)
 }
 
 /// A user's document without its status, and with `stringData` encoded.
@@ -164,16 +170,13 @@ pub fn scale(
     let path = resource
         .replicas_path()
         .ok_or_else(|| StoreError::Invalid(format!("a {} cannot be scaled", resource.kind)))?;
-    let pointer = format!("/{}", path.join("/"));
     retry_on_conflict(version.is_none(), || {
         let old = node.store.require(key)?;
         let mut new = old.clone();
         if let Some(version) = version {
             new["metadata"]["resourceVersion"] = json!(version);
         }
-        let field = new
-            .pointer_mut(&pointer)
-            .ok_or_else(|| StoreError::Invalid(format!("{key} has no {}", path.join("."))))?;
+        let field = path.iter().fold(&mut new, |block, name| &mut block[name]);
         *field = json!(replicas);
         node.store
             .replace(&resource.plural, admit(resource, &new, Some(&old))?)

@@ -1,7 +1,7 @@
 //! The API server of `quorate up`: a subset of the Kubernetes API on a Unix socket, with the same paths, bodies and errors.
 //!
-//! It serves `GET` (get, list, watch, pod logs), `PATCH` (apply, merge patch, scale) and `DELETE`. It adds one subresource: a `PATCH` of
-//! `forecast` is a dry run, which returns what the operator would do with the manifest. `quorate plan` prints that result.
+//! It serves `GET` (get, list, watch, pod logs), `PATCH` (apply, merge patch, scale) and `DELETE`. It adds two subresources, whose
+//! `PATCH` is a dry run. `preview` returns the object that an apply would store. `forecast` returns what the operator would do with it.
 //!
 //! There is no authorization. Access is restricted by the socket's directory, which has mode 0700.
 
@@ -18,7 +18,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::net::UnixListener;
 
-use crate::admission::{Applied, apply, patch, scale};
+use crate::admission::{Applied, apply, desired_on_node, patch, scale};
 use crate::logs::{LogOptions, stream_log};
 use crate::node::Node;
 use crate::resources::{ResourceType, Writers};
@@ -234,6 +234,10 @@ fn handle_patch(
         None => Err(StoreError::Invalid(
             "the document and the path name different objects".to_owned(),
         )),
+        Some("preview") => {
+            let stored = desired_on_node(node, &document, node.store.get(&key).as_ref())?;
+            Ok(axum::Json(stored).into_response())
+        }
         Some("scale") => {
             let replicas = document["spec"]["replicas"].as_i64();
             let replicas = replicas

@@ -56,6 +56,8 @@ pub struct Node {
     /// Cached error budget queries, if a Prometheus is configured.
     pub(crate) objectives: QueryCache,
     pub(crate) subnet: Subnet,
+    /// See [`crate::Options::insecure`].
+    pub(crate) insecure: bool,
     started_at: Timestamp,
     notices: UnboundedSender<Notice>,
     reported: Mutex<BTreeSet<String>>,
@@ -89,6 +91,7 @@ impl Node {
         images: Images,
         launcher: Vec<PathBuf>,
         subnet: Subnet,
+        insecure: bool,
         notices: UnboundedSender<Notice>,
     ) -> anyhow::Result<Self> {
         Ok(Self {
@@ -103,6 +106,7 @@ impl Node {
             images,
             launcher,
             subnet,
+            insecure,
             notices,
         })
     }

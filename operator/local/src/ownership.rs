@@ -16,10 +16,7 @@ pub(crate) fn merged(document: &Value, live: Option<&Value>) -> Value {
     if let Some(metadata) = wanted["metadata"].as_object_mut() {
         metadata.remove("managedFields");
     }
-    let stated = json!([{
-        "manager": MANAGER, "operation": "Apply", "apiVersion": document["apiVersion"],
-        "fieldsType": "FieldsV1", "fieldsV1": owned_fields(document),
-    }]);
+    let stated = managed_fields(&document["apiVersion"], &owned_fields(document));
     let mut object = live.cloned().unwrap_or_else(|| json!({}));
     let before = live.map_or(&Value::Null, last_owned_fields);
     if let Some(spec) = object.get_mut("spec") {
@@ -33,6 +30,20 @@ pub(crate) fn merged(document: &Value, live: Option<&Value>) -> Value {
         metadata.insert("managedFields".to_owned(), stated);
     }
     object
+}
+
+/// Records that the last manifest also had the fields of this document.
+pub(crate) fn add_owned_fields(object: &mut Value, document: &Value) {
+    let mut fields = last_owned_fields(object).clone();
+    merge_patch(&mut fields, &owned_fields(document));
+    object["metadata"]["managedFields"] = managed_fields(&object["apiVersion"], &fields);
+}
+
+fn managed_fields(api_version: &Value, fields: &Value) -> Value {
+    json!([{
+        "manager": MANAGER, "operation": "Apply", "apiVersion": api_version,
+        "fieldsType": "FieldsV1", "fieldsV1": fields,
+    }])
 }
 
 /// Removes each section of the spec that the manifest dropped, as a whole. Its defaults would otherwise keep it enabled.
@@ -240,6 +251,16 @@ mod tests {
             again["metadata"]["ownerReferences"],
             json!([{ "uid": "u" }])
         );
+    }
+
+    #[test]
+    fn a_later_manifest_replaces_added_fields() {
+        let mut live = merged(&document(json!({ "a": 1 })), None);
+        let added = json!({ "spec": { "auth": { "anonymous": true } } });
+        merge_patch(&mut live, &added);
+        add_owned_fields(&mut live, &added);
+        let again = merged(&document(json!({ "auth": {} })), Some(&live));
+        assert_eq!(again["spec"], json!({ "auth": {} }));
     }
 
     #[test]

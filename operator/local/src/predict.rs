@@ -10,7 +10,7 @@ use quorate_engine::{Host, Key};
 use quorate_plan::AnyKind;
 use serde_json::{Value, json};
 
-use crate::admission::desired_object;
+use crate::admission::{desired_object, desired_on_node};
 use crate::difference::Difference;
 use crate::env::env;
 use crate::host::LocalHost;
@@ -73,7 +73,7 @@ pub(crate) async fn predict_on_node(
         observed,
     };
     let mut resource =
-        with_server_fields(desired_object(types, document, old.as_ref())?, old.as_ref());
+        with_server_fields(desired_on_node(node, document, old.as_ref())?, old.as_ref());
     let difference = old.map(|old| Difference::between(resource_type, &old, &resource));
     // A resource that is missing may be in the same manifest.
     if let Some((reference, Some(other))) = LocalHost::new(node).referenced(kind, &resource) {

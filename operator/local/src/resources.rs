@@ -163,16 +163,21 @@ impl ResourceType {
 
     /// Fills in the defaults of a custom resource's schema, as an API server does.
     pub(crate) fn fill_defaults(&self, object: &mut Value) {
-        let Some(kind) = self.custom else { return };
-        let served = kind
-            .crd()
-            .spec
-            .versions
-            .into_iter()
-            .find(|version| version.storage);
-        if let Some(schema) = served.and_then(|version| version.schema?.open_api_v3_schema) {
+        if let Some(schema) = self.schema() {
             fill(&schema, object);
         }
+    }
+
+    /// Whether a custom resource's spec may have this field.
+    pub(crate) fn has_spec_field(&self, name: &str) -> bool {
+        let spec = self.schema().and_then(|it| it.properties?.remove("spec"));
+        spec.and_then(|it| it.properties)
+            .is_some_and(|fields| fields.contains_key(name))
+    }
+
+    fn schema(&self) -> Option<JSONSchemaProps> {
+        let mut versions = self.custom?.crd().spec.versions.into_iter();
+        versions.find(|it| it.storage)?.schema?.open_api_v3_schema
     }
 }
 

@@ -15,6 +15,7 @@ use crate::api::serve;
 use crate::controllers::FOLDER_ANNOTATION;
 use crate::folder_identity::{Origin, verify_and_record};
 use crate::images::Images;
+use crate::insecure::record_opt_outs;
 use crate::logs::rotate;
 use crate::network::claim_subnet;
 use crate::node::{Node, Notice, RunMode};
@@ -43,6 +44,9 @@ pub struct Options {
     pub documents: Vec<Value>,
     /// Whether to open a copy of a folder that still exists.
     pub allow_copy: bool,
+    /// Whether a new resource that omits `auth` and `tls` serves clients without a password and
+    /// without TLS.
+    pub insecure: bool,
 }
 
 /// A running `up`. If it is dropped without [`Up::shut_down`], the members keep running.
@@ -81,11 +85,14 @@ impl Up {
             launcher,
             documents,
             allow_copy,
+            insecure,
         } = options;
         let origin = verify_and_record(&dir, allow_copy)?;
         let subnet = claim_subnet(&dir)?;
         let (notices, received) = mpsc::unbounded_channel();
-        let node = Arc::new(Node::new(dir, types, images, launcher, subnet, notices)?);
+        let node = Arc::new(Node::new(
+            dir, types, images, launcher, subnet, insecure, notices,
+        )?);
         crate::telemetry::init(&node);
         for warning in node.store.load_warnings() {
             node.notify(warning.clone());
@@ -101,6 +108,9 @@ impl Up {
                 "{root} was restored from a backup of {}: members start from its data",
                 original.display()
             )),
+        }
+        if insecure {
+            record_opt_outs(&node)?;
         }
         reset_observed_status(&node)?;
         update_locations(&node)?;

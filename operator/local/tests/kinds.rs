@@ -71,6 +71,7 @@ async fn a_host_runs_the_kinds_that_it_is_given() {
         images: Images::new(BTreeMap::new(), Some(programs), OsString::new()),
         launcher: vec![std::env::current_exe().unwrap(), LAUNCH.into()],
         allow_copy: false,
+        insecure: false,
         documents: vec![
             document("Herd", json!({ "members": 2, "version": "1" })),
             document(
