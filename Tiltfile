@@ -7,27 +7,29 @@
 #   tilt up -- --chaos-mesh          also Chaos Mesh
 #   tilt up -- --docker              compile in Docker, as macOS must
 
+load('tilt/clients.star', 'clients', 'console')
 load('tilt/integrations.star', 'argo_rollouts', 'chaos_mesh')
 load('tilt/monitoring.star', 'monitoring', 'with_prometheus')
 
-# Each kind's forwarded ports. A CommitLog advertises pod names, and a JobQueue needs a token, so
-# their clients use `kubectl quorate`.
+# Each kind's ports on localhost, in the order of `quorate connect --port`, with the members' ports.
+PORTS = {
+    'raft-cluster': {7070: 7070, 2379: 2379},
+    'cache': {6379: 6379},
+    'rate-limiter': {8081: 8081},
+    'commit-log': {9092: None},
+    'geo-store': {8082: 8082},
+    'job-queue': {8086: None},
+    'kv-store': {8083: 7070, 8000: 8000},
+    'stream-processor': {8084: 7070},
+    'web-app': {},
+}
+# The ports that need no credentials.
 FORWARDS = {
-    'raft-cluster': [
-        port_forward(7070, 7070, name='keys', link_path='/kv'),
-        port_forward(7073, 7073, name='status', link_path='/status'),
-    ],
-    'cache': [port_forward(6379, 6379, name='redis')],
-    'rate-limiter': [port_forward(8081, 8081, name='client')],
-    'commit-log': [],
-    'geo-store': [port_forward(8082, 8082, name='client')],
-    'job-queue': [],
-    'kv-store': [port_forward(8083, 7070, name='client'), port_forward(8000, 8000, name='dynamodb')],
-    'stream-processor': [port_forward(8084, 7070, name='client')],
+    'raft-cluster': [port_forward(7073, 7073, name='status', link_path='/status')],
     'web-app': [port_forward(8085, 8080, name='http')],
 }
 
-config.define_string_list('kinds', args=True, usage=', '.join(FORWARDS))
+config.define_string_list('kinds', args=True, usage=', '.join(PORTS))
 config.define_bool('monitoring', usage='also run Prometheus and Grafana')
 config.define_bool('argo-rollouts', usage='also install Argo Rollouts; implies --monitoring')
 config.define_bool('chaos-mesh', usage='also install Chaos Mesh; needs Helm')
@@ -35,9 +37,9 @@ config.define_bool('docker', usage='compile in Docker, not with the cargo of thi
 options = config.parse()
 requested = options.get('kinds') or ['raft-cluster']
 for kind in requested:
-    if kind not in FORWARDS:
-        fail('unknown kind %s; the kinds are %s' % (kind, ', '.join(FORWARDS)))
-kinds = [kind for kind in FORWARDS if kind in requested]
+    if kind not in PORTS:
+        fail('unknown kind %s; the kinds are %s' % (kind, ', '.join(PORTS)))
+kinds = [kind for kind in PORTS if kind in requested]
 
 IMAGE = 'quorate.local/quorate'
 # `match_in_env_vars` makes the image the operator's default for members, which it then upgrades.
@@ -72,6 +74,11 @@ k8s_resource(
     port_forwards=[port_forward(8080, 8080, name='metrics', link_path='/metrics')],
 )
 
+# The CLI runs only on Linux, and cargo builds it.
+has_cli = not options.get('docker')
+if has_cli:
+    console()
+
 # All examples are named `demo`, so Tilt's resources are named after their kinds.
 resource_names = {}
 for kind in kinds:
@@ -87,7 +94,7 @@ for kind in kinds:
             'app.kubernetes.io/name': kind,
             'app.kubernetes.io/instance': example['metadata']['name'],
         },
-        port_forwards=FORWARDS[kind],
+        port_forwards=FORWARDS.get(kind, []) + clients(kind, example, PORTS[kind], has_cli),
         resource_deps=['quorate-operator'],
     )
 workload_to_resource_function(lambda id: resource_names.get((id.kind, id.name), id.name))

@@ -15,6 +15,8 @@ use crate::selection::queries;
 
 /// How long a deletion may take before a notice is printed.
 const SLOW_DELETE_NOTICE: Duration = Duration::from_secs(3);
+/// Its value is the resource's name. On Kubernetes, an admission policy requires it.
+const CONFIRM_DELETION: &str = "quorate.dev/confirm-deletion";
 
 /// `client` may be `None` only for a client dry run.
 pub(crate) async fn apply(client: Option<&ResourceClient>, args: &ApplyArgs) -> anyhow::Result<()> {
@@ -143,7 +145,7 @@ pub(crate) async fn delete(client: &ResourceClient, args: &DeleteArgs) -> anyhow
     // that pod may be a later target.
     let mut requests = Vec::new();
     for (resource, namespace, name) in &targets {
-        match request_deletion(client, resource, namespace, name).await {
+        match request_deletion(client, resource, namespace, name, args.delete_data).await {
             Err(error) if error.is_host_failure() => return Err(error.into()),
             requested => requests.push(requested),
         }
@@ -170,10 +172,31 @@ async fn request_deletion(
     resource: &ResourceType,
     namespace: &str,
     name: &str,
+    may_delete_data: bool,
 ) -> Result<Value, ClientError> {
     let before = client.get(resource, Some(namespace), Some(name)).await?;
+    if deletes_data(&before) && before["metadata"]["annotations"][CONFIRM_DELETION] != name {
+        if !may_delete_data {
+            return Err(ClientError::Config(
+                "its volumes and all their data would be deleted too; pass --delete-data to confirm, or set storage.retention.whenDeleted to Retain".into(),
+            ));
+        }
+        if client.kube().is_some() {
+            let confirmation = (CONFIRM_DELETION, name);
+            client
+                .annotate(resource, namespace, name, confirmation)
+                .await?;
+        }
+    }
     client.delete(resource, namespace, name).await?;
     Ok(before)
+}
+
+/// Whether stored data goes with the resource. A volatile one has none to keep.
+fn deletes_data(resource: &Value) -> bool {
+    let spec = &resource["spec"];
+    spec["storage"]["retention"]["whenDeleted"] == "Delete"
+        && spec["persistence"]["enabled"] != false
 }
 
 /// Waits until the object with this UID no longer exists.

@@ -75,7 +75,7 @@ export async function startConsole(t, args, options) {
 /** Runs the manifests in a new state folder until the test ends, and waits until all are Ready. */
 export async function startUp(t, manifests, { args = [], wait = true } = {}) {
   const folder = mkdtempSync(join(tmpdir(), "quorate-console-"));
-  const options = { cwd: folder, env: { ...process.env, QUORATE_STATE_DIR: join(folder, "state") } };
+  const options = { cwd: folder, env: { ...process.env, QUORATE_INSECURE: "false", QUORATE_STATE_DIR: join(folder, "state") } };
   writeFileSync(join(folder, "manifests.yaml"), manifests.join("\n---\n"));
   const up = {
     folder,

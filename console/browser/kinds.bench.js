@@ -25,7 +25,7 @@ async function measure(t, page, pages) {
 }
 
 test("CommitLog", async (t) => {
-  const spec = "{brokers: 3, limits: {partitionsPerBroker: 4000}}";
+  const spec = "{brokers: 3, limits: {partitionsPerBroker: 4000}, auth: {anonymous: true}, tls: {clients: Plaintext}}";
   const up = await startUp(t, [`{apiVersion: quorate.dev/v1alpha1, kind: CommitLog, metadata: {name: demo}, spec: ${spec}}`]);
   const host = (await up.quorate(["get", "pod", "demo-clg-0", "-o", "jsonpath={.status.podIP}"])).trim();
   async function post(path, body) {

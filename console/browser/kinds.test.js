@@ -13,7 +13,7 @@ import { startBrowser, startUp, until } from "./harness.js";
 const MANIFESTS = readFileSync(new URL("kinds.yaml", import.meta.url), "utf8").split("---\n");
 const manifestsOf = (kind) => MANIFESTS.filter((manifest) => manifest.includes(`\nkind: ${kind}\n`));
 /** The resource that the WebApp uses. */
-const USED_CACHE = "{apiVersion: quorate.dev/v1alpha1, kind: Cache, metadata: {name: sessions}, spec: {}}";
+const USED_CACHE = "{apiVersion: quorate.dev/v1alpha1, kind: Cache, metadata: {name: sessions}, spec: {tls: {clients: Plaintext}}}";
 const PASSWORD = "shared-password-1";
 /** A page shows this as it is only if it escapes it. */
 const MARKUP = "</pre><img src=x><b>&amp;";
@@ -151,7 +151,6 @@ test("the view of each kind", async (t) => {
   });
 
   await t.test("Cache: shows a value of each type, in another database", async () => {
-    const host = await up.quorate(["get", "pod", "sessions-che-0", "-o", "jsonpath={.status.podIP}"]);
     const values = [
       ["hash", 'HSET hash name "\\xff"', ["name", "\\xff"]],
       ["list", "RPUSH list a", ["a"]],
@@ -159,8 +158,10 @@ test("the view of each kind", async (t) => {
       ["zset", "ZADD zset 1.5 a", ["a", "1.5"]],
       ["stream", "XADD stream 1-1 item book", ["1-1", "itembook"]],
     ];
-    const socket = connect(6379, host.trim());
-    socket.write(["SELECT 2", ...values.map(([, command]) => command), "EXPIRE set 9000", "QUIT", ""].join("\r\n"));
+    const socket = connect(6379, (await up.quorate(["get", "pod", "sessions-che-0", "-o", "jsonpath={.status.podIP}"])).trim());
+    const { data } = JSON.parse(await up.quorate(["get", "secret", "sessions-che-auth", "-o", "json"]));
+    const login = `AUTH ${atob(data.password)}`;
+    socket.write([login, "SELECT 2", ...values.map(([, command]) => command), "EXPIRE set 9000", "QUIT", ""].join("\r\n"));
     await socket.toArray();
     for (const [type, , element] of values) {
       await page.goto(up.link("caches", "sessions", `keys?db=2&match=${type}`));

@@ -1,13 +1,8 @@
-# One small resource of each kind for kinds.test.js. Every store has TLS and authentication.
+# One small resource of each kind for kinds.test.js. Those that the test calls directly have a known password.
 apiVersion: v1
 kind: Secret
 metadata: { name: password }
 stringData: { password: shared-password-1 }
----
-apiVersion: v1
-kind: Secret
-metadata: { name: users }
-stringData: { admin: admin-password-2 }
 ---
 apiVersion: v1
 kind: Secret
@@ -17,34 +12,33 @@ stringData: { login: database-login-3 }
 apiVersion: quorate.dev/v1alpha1
 kind: RaftCluster
 metadata: { name: demo }
-spec: { members: 1, tls: { issuer: Operator }, auth: { secretName: password } }
+spec: { members: 1 }
 ---
 apiVersion: quorate.dev/v1alpha1
 kind: KvStore
 metadata: { name: demo }
-spec: { replicas: 3, tls: { issuer: Operator }, auth: { secretName: password } }
+spec: { replicas: 3 }
 ---
 apiVersion: quorate.dev/v1alpha1
 kind: Cache
 metadata: { name: demo }
-spec: { mode: Cluster, shards: 2, replicas: 1, memory: 64Mi, tls: { issuer: Operator }, auth: { secretName: password } }
+spec: { mode: Cluster, shards: 2, replicas: 1, memory: 64Mi, auth: { secretName: password } }
 ---
 apiVersion: quorate.dev/v1alpha1
 kind: CommitLog
 metadata: { name: demo }
-spec: { brokers: 1, tls: { issuer: Operator }, auth: { usersSecretName: users, superUsers: ["User:admin"] } }
+spec: { brokers: 1 }
 ---
 apiVersion: quorate.dev/v1alpha1
 kind: GeoStore
 metadata: { name: demo }
-spec: { replicas: 1, regions: [{ name: eu }, { name: us }], tls: { issuer: Operator }, auth: { secretName: password } }
+spec: { replicas: 1, regions: [{ name: eu }, { name: us }], auth: { secretName: password } }
 ---
 apiVersion: quorate.dev/v1alpha1
 kind: JobQueue
 metadata: { name: demo }
 spec:
   replicas: 1
-  tls: { issuer: Operator }
   tenants: [{ name: shop, secrets: [database] }, { name: reports, weight: 2 }]
   workerPools: [{ name: worker, tenant: shop, minReplicas: 1, capacity: { cpu: "2", memory: 1Gi } }]
 ---
@@ -52,8 +46,6 @@ apiVersion: quorate.dev/v1alpha1
 kind: RateLimiter
 metadata: { name: demo }
 spec:
-  tls: { issuer: Operator }
-  auth: { secretName: password }
   rules:
     - { name: per-user, by: [user], limit: 2, unit: Hour }
     - { name: search, when: [{ key: path, prefix: /search }], limit: 50, mode: Shadow }
@@ -64,8 +56,6 @@ kind: StreamProcessor
 metadata: { name: demo }
 spec:
   replicas: 1
-  tls: { issuer: Operator }
-  auth: { secretName: password }
   sql: |
     CREATE TABLE clicks (page INT, clicked_at TIMESTAMP(3), WATERMARK FOR clicked_at AS clicked_at - INTERVAL '1' SECOND)
       WITH ('connector' = 'datagen', 'rows-per-second' = '20');

@@ -25,7 +25,7 @@ pod_kill() {
 
 # connect_curl PATH: sends a GET request to $R through `connect`.
 connect_curl() {
-  quorate connect "$R" -- sh -c 'curl -fsSL -K "$QUORATE_CURL_CONFIG" "$QUORATE_URL$0"' "$1"
+  quorate connect "$R" -- sh -c 'curl -fsS "$QUORATE_URL$0"' "$1"
 }
 
 # connect_dynamodb OPERATION: sends a signed request without parameters to $R through `connect`.

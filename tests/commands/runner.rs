@@ -32,6 +32,7 @@ impl Runner {
             Command::new("timeout")
                 .args([ROW_TIMEOUT, "bash", "-c"])
                 .arg([include_str!("prelude.sh"), script].concat())
+                .env_remove("QUORATE_INSECURE")
                 .envs(self.environment.iter().cloned())
                 .envs([("CLI", self.cli.as_str()), ("R", resource)])
                 .current_dir(&folder)

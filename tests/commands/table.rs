@@ -48,7 +48,7 @@ const ANY_ONE_KIND: &[Row] = &[
     ),
     Prints("quorate logs demo-rcl-0 --tail 2 | wc -l", "2"),
     Prints("quorate rollout status $R", "no rollout in progress"),
-    Fails("quorate rollout promote $R", "no canary rollout"),
+    Fails("quorate rollout promote $R", "no rollout is in progress"),
     Fails("quorate status pod/demo-rcl-0", "Quorate's kinds"),
     Fails(
         "manifest RaftCluster '{nonsense: 1}' | quorate plan -f -",
@@ -65,6 +65,15 @@ const RAFT_CLUSTER: &[Row] = &[
     Prints("quorate kv put table/a one; quorate kv get table/a", "one"),
     Prints("quorate kv list table/", "table/a"),
     Prints("connect_curl /kv/table/a", "one"),
+    Prints(
+        "SHELL=sh quorate connect $R --member demo-rcl-1 --shell <<<'curl -fsS $QUORATE_URL/kv/table/a'",
+        "one",
+    ),
+    Fails(
+        "quorate connect $R --no-credentials -- sh -c 'curl -fsS $QUORATE_URL/kv/table/a'",
+        "401",
+    ),
+    Fails("quorate connect $R --member absent -- true", "demo-rcl-0"),
     Prints("quorate kv delete table/a", ""),
     Fails("quorate rebuild $R --from demo-rcl-0", "--accept-data-loss"),
 ];
@@ -118,13 +127,20 @@ const CACHE: &[Row] = &[
         "quorate connect $R -- redis-cli cluster nodes | grep -c ' 127.0.0.1:'",
         "3",
     ),
+    Prints(
+        "SHELL=sh quorate connect $R --shell <<<'redis-cli get a; redis-cli get b'",
+        "one*two",
+    ),
     Fails("quorate cache import $R -f /dev/null", "has keys*--flush"),
 ];
 
-const RATE_LIMITER: &[Row] = &[Prints(
-    "quorate connect $R -- redis-cli cl.throttle table 15 30 60",
-    "16",
-)];
+const RATE_LIMITER: &[Row] = &[
+    Prints(
+        "quorate connect $R -- redis-cli cl.throttle table 15 30 60",
+        "16",
+    ),
+    Prints("quorate envoy $R --upstream shop.test:80", "clusters"),
+];
 
 const COMMIT_LOG: &[Row] = &[
     Prints("seq 30 | quorate kafka produce table", ""),
@@ -165,7 +181,7 @@ pub const LIFECYCLES: [(&str, &[Row]); 2] =
 const STORE: &[Row] = &[
     Prints(
         "manifest RaftCluster '{members: 1, resources: {requests: {cpu: 10m}},
-           tls: {issuer: Operator}, backup: {volume: {claimName: backups}}}' >store.yaml
+           tls: {clients: Plaintext}, backup: {volume: {claimName: backups}}}' >store.yaml
          quorate plan -f store.yaml",
         "new",
     ),
@@ -196,7 +212,7 @@ const STORE: &[Row] = &[
 
 const CANARY: &[Row] = &[
     Prints(
-        "manifest Cache '{memory: 64Mi, resources: {requests: {cpu: 10m}},
+        "manifest Cache '{memory: 64Mi, sharding: Client, resources: {requests: {cpu: 10m}},
            rollout: {steps: [{members: 1, pause: true}]}}' | quorate apply -f -",
         "created",
     ),

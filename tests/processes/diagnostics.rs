@@ -35,12 +35,8 @@ fn ensure_contains(text: &str, parts: &[&str]) -> Result<()> {
 #[test]
 fn a_secured_resource_is_described_without_secrets_even_if_its_members_hang() -> Result<()> {
     let host = LocalHost::start("Cache")?;
-    host.apply_document(json!({
-        "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "login" },
-        "stringData": { "password": "LEAK|one" },
-    }))?;
     host.create(json!({
-        "mode": "Cluster", "shards": 1, "replicas": 2, "tls": { "issuer": "Operator" }, "auth": { "secretName": "login" },
+        "mode": "Cluster", "shards": 1, "replicas": 2, "tls": {}, "auth": {},
         "origins": [{ "prefix": "p:", "url": "http://origin.invalid/LEAK2/", "ttlSeconds": 60 }],
     }))?;
     host.up
@@ -58,12 +54,16 @@ fn a_secured_resource_is_described_without_secrets_even_if_its_members_hang() ->
         })?;
     let state = quorate_local::StateDir::existing(&host.folder.path().join("state"))?;
     let log = state.log("default", "demo-che-0");
+    let password = &host.up.secret("demo-che-auth")?["password"];
     host.sh(&format!(
-        "echo 'planted LEAK|one token=LEAK3' >> {}",
+        "echo 'planted {password} token=LEAK3' >> {}",
         log.display()
     ))?;
     let files = report(&host, "--timeout 60s")?;
-    ensure!(!files.contains("LEAK"), "{files}");
+    ensure!(
+        !files.contains("LEAK") && !files.contains(password),
+        "{files}"
+    );
     ensure_contains(
         &files,
         &[

@@ -121,7 +121,7 @@ async fn discover(
     let access = Access::find(host, KIND, args.of.as_deref()).await?;
     let access = access.with_ca_file(args.ca.as_deref())?;
     declared::ensure_undeclared(access.resource(), &args.command)?;
-    let auth = &access.resource()["spec"]["auth"];
+    let auth = access.auth();
     ensure!(
         auth.is_null() || !auth["usersSecretName"].is_null(),
         "the CommitLog accepts only client certificates, and this command uses SASL; set \

@@ -34,6 +34,12 @@ pub(crate) struct ConnectArgs {
     /// Reads no password or token. Clients bring their own.
     #[arg(long, group = "identity")]
     pub no_credentials: bool,
+    /// The pod that the ports lead to, such as one in another region. [default: the first ready one]
+    #[arg(long, value_name = "POD")]
+    pub member: Option<String>,
+    /// Starts $SHELL, in which curl, redis-cli, etcdctl, kcat and aws reach the resource.
+    #[arg(long, conflicts_with = "command")]
+    pub shell: bool,
     /// A command to run with the addresses and credentials in its environment.
     #[arg(last = true, value_name = "COMMAND")]
     pub command: Vec<OsString>,

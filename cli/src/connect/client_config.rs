@@ -11,13 +11,15 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use quorate_kind_clients::credentials::Credentials;
-use quorate_kind_clients::shell::quote;
+use quorate_kind_clients::shell::{quote, shell_words};
 use quorate_kind_clients::table::printable;
 use tempfile::TempDir;
 use tokio::process::Command;
 
 use super::profile::{LOOPBACK, Profile, Protocol};
+use super::wrappers::{self, Wrapper};
 
+const REDIS_CLIS: [&str; 2] = ["redis-cli", "valkey-cli"];
 const SASL_MECHANISM: &str = "SCRAM-SHA-512";
 
 /// Dropping it removes the files.
@@ -26,6 +28,7 @@ pub(super) struct ClientConfig {
     variables: Vec<(&'static str, String)>,
     examples: Vec<String>,
     redis_cli_arguments: Vec<String>,
+    wrappers: Vec<Wrapper>,
 }
 
 impl ClientConfig {
@@ -41,6 +44,7 @@ impl ClientConfig {
             variables: Vec::new(),
             examples: Vec::new(),
             redis_cli_arguments: Vec::new(),
+            wrappers: Vec::new(),
         };
         for (service, &port) in profile.services.iter().zip(ports) {
             match service.protocol {
@@ -72,17 +76,32 @@ impl ClientConfig {
     }
 
     /// The user's command, with the environment set.
-    pub fn command(&self, program: &OsStr, arguments: &[OsString]) -> Command {
+    pub fn command(&self, program: &OsStr, arguments: &[OsString]) -> Result<Command> {
         let mut command = Command::new(program);
         // These read no address from the environment, and would send the password to port 6379.
-        if ["redis-cli", "valkey-cli"]
+        if REDIS_CLIS
             .iter()
             .any(|name| Path::new(program).ends_with(name))
         {
             command.args(&self.redis_cli_arguments);
         }
         command.args(arguments).envs(self.variables.iter().cloned());
-        command
+        if let Some(path) = std::env::var_os("PATH") {
+            let path = wrappers::install(&self.wrappers, self.folder.path(), &path);
+            command.env("PATH", path.context("cannot write the clients' wrappers")?);
+        }
+        Ok(command)
+    }
+
+    /// The user's shell, with the environment set.
+    pub fn shell(&self) -> Result<Command> {
+        let program = std::env::var_os("SHELL").filter(|it| !it.is_empty());
+        let mut command = self.command(&program.unwrap_or_else(|| "/bin/sh".into()), &[])?;
+        // If a startup file hides the wrapper, redis-cli must not send the password to port 6379.
+        if !self.redis_cli_arguments.is_empty() {
+            command.env_remove("REDISCLI_AUTH");
+        }
+        Ok(command)
     }
 
     fn add_redis(
@@ -108,9 +127,10 @@ impl ClientConfig {
         self.set("REDIS_HOST", LOOPBACK);
         self.set("REDIS_PORT", port.to_string());
         self.set("REDIS_URL", format!("redis://{user_info}{LOOPBACK}:{port}"));
-        let quoted: Vec<_> = arguments.iter().map(|it| quote(it)).collect();
-        self.examples
-            .push(format!("{prefix}redis-cli {}", quoted.join(" ")));
+        let quoted = shell_words(&arguments);
+        self.examples.push(format!("{prefix}redis-cli {quoted}"));
+        self.wrappers
+            .extend(REDIS_CLIS.map(|program| Wrapper::redis_cli(program, &prefix, &quoted)));
         self.redis_cli_arguments = arguments;
         Ok(())
     }
@@ -175,6 +195,7 @@ impl ClientConfig {
                     + "grpcurl -expand-headers -H 'authorization: ${QUORATE_AUTHORIZATION}'";
         }
         let file = self.file("curlrc", &curlrc)?;
+        self.wrappers.push(Wrapper::curl(port, &file));
         let options = credentials.map_or("-L".into(), |_| format!("-K {}", quote(&file)));
         self.examples
             .push(format!("curl {options} {url}{}", profile.example_path));
@@ -215,6 +236,7 @@ impl ClientConfig {
         self.examples.push(format!(
             "(. {environment}; aws dynamodb list-tables --endpoint-url {url})"
         ));
+        self.wrappers.push(Wrapper::aws(&url));
         self.set("AWS_ENDPOINT_URL_DYNAMODB_STREAMS", &url);
         self.set("AWS_ENDPOINT_URL_DYNAMODB", url);
     }

@@ -17,6 +17,7 @@ mod resp;
 mod socket_owner;
 mod tls;
 mod upstream;
+mod wrappers;
 
 use std::io::Write;
 use std::sync::Arc;
@@ -70,6 +71,15 @@ pub(crate) async fn connect_with(
         format!("{title} has no pods; `{quorate} describe {title}` shows why")
     })?;
     client.check_port_forward(first).await?;
+    if let Some(pod) = &args.member {
+        let names = Vec::from_iter(members.iter().map(|it| it.name.as_str()));
+        ensure!(
+            names.contains(&pod.as_str()),
+            "--member must be one of {}",
+            names.join(", ")
+        );
+    }
+    let route = args.member.clone().map_or(Route::Any, Route::Member);
     let credentials = if args.no_credentials {
         None
     } else {
@@ -92,14 +102,23 @@ pub(crate) async fn connect_with(
     let requested = args.port.iter().copied().chain(std::iter::repeat(0));
     for (service, port) in profile.services.iter().zip(requested) {
         let of_service = Listeners::new(*service, upstream.clone());
-        ports.push(of_service.listen(Route::Any, port)?);
+        ports.push(of_service.listen(route.clone(), port)?);
         listeners.push(of_service);
     }
 
     // Before the credentials are written, so that a signal cannot leave them behind.
     let mut signals = Signals::new()?;
     let config = ClientConfig::write(profile, &ports, upstream.is_cluster(), credentials.as_ref())?;
-    if let Some((program, arguments)) = args.command.split_first() {
+    let command = match args.command.split_first() {
+        Some((program, arguments)) => Some(config.command(program, arguments)?),
+        None if args.shell => {
+            let line = address_line(&title, &route, &listeners)?;
+            eprintln!("{line}\nThe clients in this shell use these ports. `exit` disconnects.");
+            Some(config.shell()?)
+        }
+        None => None,
+    };
+    if let Some(mut command) = command {
         let addresses: Vec<_> = ports
             .iter()
             .map(|port| format!("{LOOPBACK}:{port}"))
@@ -107,7 +126,6 @@ pub(crate) async fn connect_with(
         let login = credentials
             .as_ref()
             .and_then(|it| Some((it.user.as_deref()?, &*it.secret)));
-        let mut command = config.command(program, arguments);
         command.args(extra(&addresses, login)?);
         let code = tokio::select! {
             code = child::run(command, &mut signals) => code?,
@@ -118,7 +136,7 @@ pub(crate) async fn connect_with(
     }
 
     let mut out = std::io::stdout();
-    let line = address_line(&title, &Route::Any, &listeners)?;
+    let line = address_line(&title, &route, &listeners)?;
     let footer = "Press Ctrl-C to disconnect. Each member also has its own ports:";
     out.write_all(format!("{line}\n\n{}\n{footer}\n", config.instructions()).as_bytes())?;
     let mut printed = std::collections::HashSet::new();

@@ -20,10 +20,13 @@ pub(super) struct Tls {
 }
 
 impl Tls {
-    /// `None` if the resource has no TLS. `identity` is a certificate file and its key file.
+    /// `None` if clients use plaintext. `identity` is a certificate file and its key file.
     pub async fn load(access: &Access, identity: Option<(&Path, &Path)>) -> Result<Option<Self>> {
         let Some(anchor) = access.trust_anchor().await? else {
-            ensure!(identity.is_none(), "--cert needs a resource with spec.tls");
+            ensure!(
+                identity.is_none(),
+                "--cert needs a resource whose clients use TLS"
+            );
             return Ok(None);
         };
         Ok(Some(Self {

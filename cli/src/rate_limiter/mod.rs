@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use anyhow::{Result, ensure};
 use clap::{Args, ValueEnum};
+use quorate_kind_clients::credentials::Credentials;
 use quorate_kind_clients::rate_limiter::{
     Address, EnvoyConfig, GatewayTarget, PASSWORD_VARIABLE, Protection,
 };
@@ -105,6 +106,9 @@ pub(crate) async fn envoy(client: &ResourceClient, args: EnvoyArgs) -> Result<()
     );
     let resource = client.get(kind, None, Some(name)).await?;
     let mut protection = Protection::new(&resource, args.service.as_deref())?;
+    let access = Access::new(client, kind, resource);
+    let auth = access.auth();
+    let password_secret = auth["secretName"].as_str();
     for header in &args.trust_header {
         protection.trust(header)?;
     }
@@ -130,14 +134,23 @@ pub(crate) async fn envoy(client: &ResourceClient, args: EnvoyArgs) -> Result<()
         if !protection.rules.is_empty() {
             warn("these policies apply spec.backpressure, but not spec.rules");
         }
+        if let Some(secret) = password_secret {
+            warn(&format!(
+                "Envoy sends the password only if Envoy Gateway has extensionApis.enableEnvoyPatchPolicy, and its EnvoyProxy sets {PASSWORD_VARIABLE} to the key `password` of the Secret {secret}"
+            ));
+        }
         return print(&documents?.join("---\n"));
     }
-    if protection.needs_password() {
-        warn(&format!(
-            "start Envoy with the password of spec.auth in {PASSWORD_VARIABLE}"
-        ));
-    }
     let is_kubernetes = client.kube().is_some();
+    // There, the configuration usually goes into a ConfigMap and into Git.
+    if let Some(secret) = password_secret.filter(|_| is_kubernetes) {
+        warn(&format!(
+            "set {PASSWORD_VARIABLE} in Envoy's container from the key `password` of the Secret {secret}"
+        ));
+    } else if let Some(credentials) = Credentials::shared_password(&access).await? {
+        warn("the configuration contains the clients' password, so keep it private");
+        protection.include(&credentials);
+    }
     let members = match args.limiter {
         given if !given.is_empty() => given,
         _ if is_kubernetes => vec![protection.headless_service()?],
@@ -155,7 +168,7 @@ pub(crate) async fn envoy(client: &ResourceClient, args: EnvoyArgs) -> Result<()
         stream_prefixes: args.stream_prefix,
         merges_slashes: !args.keep_slashes,
         members,
-        trust: Access::new(client, kind, resource).trust_anchor().await?,
+        trust: access.trust_anchor().await?,
     };
     print(&yaml(
         &config.bootstrap(protection.filters(args.domain.as_deref())?),

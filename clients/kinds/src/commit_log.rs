@@ -34,14 +34,14 @@ pub async fn client_of(access: &Access) -> Result<Client> {
     Ok(client.with_dialer(Arc::new(forwards)))
 }
 
-/// A SASL user and its password from the users Secret, or `None` if there is no such Secret in the
-/// spec. The default user is the first super user with a password.
+/// A SASL user and its password from the users Secret, or `None` if the brokers have no such
+/// Secret. The default user is the first super user with a password.
 pub async fn login(access: &Access, user: Option<&str>) -> Result<Option<(String, String)>> {
-    let auth = &access.resource()["spec"]["auth"];
+    let auth = access.auth();
     let Some(name) = auth["usersSecretName"].as_str() else {
         ensure!(
             user.is_none(),
-            "--user needs a CommitLog with spec.auth.usersSecretName"
+            "this CommitLog has no users with passwords: omit --user"
         );
         return Ok(None);
     };

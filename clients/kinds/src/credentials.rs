@@ -13,7 +13,7 @@ pub struct Credentials {
 }
 
 impl Credentials {
-    /// The password in `spec.auth.secretName`.
+    /// The generated password, or that in `spec.auth.secretName`.
     pub async fn shared_password(access: &Access) -> Result<Option<Self>> {
         let Some(password) = access.password().await? else {
             return Ok(None);

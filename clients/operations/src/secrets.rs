@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use futures::{StreamExt, stream};
 use quorate_kind_clients::redactor::Redactor;
+use quorate_local::resource_types;
 use serde_json::Value;
 
 use crate::status::fields::namespace;
@@ -19,7 +20,13 @@ pub async fn redactor<'a>(
     objects: impl IntoIterator<Item = &'a Value>,
 ) -> Redactor {
     let own_namespace = namespace(resource);
+    // The spec does not name a generated Secret, and no pod may be left that does.
+    let kind = resource_types()
+        .of_object(resource)
+        .and_then(|it| it.custom);
+    let auth = kind.map_or(Value::Null, |kind| kind.auth(resource));
     let (mut redactor, mut names) = (Redactor::default(), BTreeSet::new());
+    references(&auth, &mut names);
     for object in objects.into_iter().chain([resource]) {
         redactor.learn_from(object);
         if namespace(object) == own_namespace {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use quorate_local::{ResourceType, resource_types};
+use quorate_local::{ResourceType, resource_types, with_defaults};
 use serde_json::Value;
 
 use crate::{ClientError, Member, ResourceClient, TrustAnchor};
@@ -28,7 +28,7 @@ impl Access {
         Self {
             client: client.clone(),
             resource_type,
-            resource,
+            resource: with_defaults(&resource),
             ca: None,
         }
     }
@@ -59,10 +59,10 @@ impl Access {
         let Some(file) = file else {
             return Ok(self);
         };
-        if self.resource_type.certificates(&self.resource).is_none() {
+        if !self.clients_use_tls() {
             let kind = &self.resource_type.kind;
             return Err(ClientError::Config(format!(
-                "--ca needs a {kind} with spec.tls"
+                "the clients of this {kind} use plaintext: omit --ca"
             )));
         }
         let ca = std::fs::read(file).map_err(|error| {
@@ -79,7 +79,7 @@ impl Access {
         &self.client
     }
 
-    /// The resource as it was first read.
+    /// The resource as it was first read, with the defaults that the operator applies.
     pub fn resource(&self) -> &Value {
         &self.resource
     }
@@ -90,7 +90,20 @@ impl Access {
         Ok(pods.iter().map(Member::of).collect())
     }
 
-    /// The CA and the server name; `None` without TLS.
+    /// The `auth` that the members run, with the names of generated Secrets. Null if clients are
+    /// anonymous.
+    pub fn auth(&self) -> Value {
+        let kind = self.resource_type.custom;
+        kind.map_or(Value::Null, |kind| kind.auth(&self.resource))
+    }
+
+    /// Whether the client ports have TLS.
+    pub fn clients_use_tls(&self) -> bool {
+        let kind = self.resource_type.custom;
+        kind.is_some_and(|kind| kind.tls_state(&self.resource).clients_use_tls())
+    }
+
+    /// The CA and the server name; `None` if clients use plaintext.
     pub async fn trust_anchor(&self) -> Result<Option<TrustAnchor>, ClientError> {
         TrustAnchor::read(
             &self.client,
@@ -101,9 +114,10 @@ impl Access {
         .await
     }
 
-    /// The password of `spec.auth.secretName`, without the trailing newlines that members ignore.
+    /// The clients' shared password, without the trailing newlines that members ignore.
     pub async fn password(&self) -> Result<Option<Vec<u8>>, ClientError> {
-        let Some(name) = self.resource["spec"]["auth"]["secretName"].as_str() else {
+        let auth = self.auth();
+        let Some(name) = auth["secretName"].as_str() else {
             return Ok(None);
         };
         let mut password =

@@ -19,7 +19,7 @@ pub struct TrustAnchor {
 }
 
 impl TrustAnchor {
-    /// `None` without TLS. The CA is read only if `pem` is `None`.
+    /// `None` if clients use plaintext. The CA is read only if `pem` is `None`.
     pub(crate) async fn read(
         client: &ResourceClient,
         resource_type: &ResourceType,

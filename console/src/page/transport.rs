@@ -7,7 +7,6 @@ use anyhow::{Context, Result, anyhow};
 use bytes::Bytes;
 use http::header::AUTHORIZATION;
 use http::{HeaderValue, Request, Response};
-use quorate_client::ClientCertificate;
 use quorate_kind_clients::credentials::Credentials;
 use quorate_resource_client::{ClientError, Member, MemberStream};
 use quorate_wire::Problem;
@@ -21,8 +20,6 @@ use super::Page;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// The port without TLS and without a password.
 const HEALTH: &str = "health";
-/// The port that requires a client certificate instead of a password.
-const ADMIN: &str = "admin";
 
 /// A response whose status is not a success.
 #[derive(Debug)]
@@ -47,9 +44,9 @@ pub(crate) fn status_of(error: &anyhow::Error) -> Option<u16> {
 }
 
 impl Page {
-    /// A client of a named port. By default it sends the password of `spec.auth.secretName`.
+    /// A client of a named port. By default it sends the clients' shared password.
     pub fn http<'a>(&'a self, port: &'a str) -> Http<'a> {
-        let has_password = ![HEALTH, ADMIN].contains(&port);
+        let has_password = port != HEALTH;
         Http {
             page: self,
             port,
@@ -79,20 +76,13 @@ impl Page {
     }
 
     async fn tls(&self, port: &str) -> Result<Option<(TlsConnector, ServerName<'static>)>> {
-        let secret = self.resource_type.certificates(self.resource());
-        let Some(secret) = secret.filter(|_| port != HEALTH) else {
+        if port == HEALTH {
+            return Ok(None);
+        }
+        let Some(anchor) = self.access().trust_anchor().await? else {
             return Ok(None);
         };
-        let anchor = self.access().trust_anchor().await?;
-        let anchor = anchor.expect("a resource with certificates has a trust anchor");
-        let config = if port == ADMIN {
-            let mut data = self.access().secret(&secret).await?;
-            ClientCertificate::from_secret_data(|key| data.remove(key))
-                .map_err(|key| anyhow!("Secret {secret} has no {key}"))?
-                .client_config()?
-        } else {
-            quorate_certificates::anonymous_client(&anchor.pem)?
-        };
+        let config = quorate_certificates::anonymous_client(&anchor.pem)?;
         Ok(Some((Arc::new(config).into(), anchor.name.try_into()?)))
     }
 }

@@ -87,7 +87,9 @@ fn read(path: &str) -> String {
 fn tilt_gives_kind_our_image_whenever_a_source_changes() {
     quorate_requirements::require!(TILT);
     let manifests = evaluate(&[]).unwrap();
-    let expected = BTreeSet::from([OPERATOR, stateful_kinds()[0].kind_names().app, OTHERS]);
+    let app = stateful_kinds()[0].kind_names().app;
+    let clients = format!("{app}-clients");
+    let expected = BTreeSet::from([OPERATOR, app, &clients, "console", OTHERS]);
     assert!(manifests.keys().eq(expected), "{:?}", manifests.keys());
     let image = &manifests[OPERATOR]["ImageTargets"][0];
     let (name, _) = super::NAME.split_once(':').unwrap();
@@ -127,7 +129,13 @@ fn tilt_gives_kind_our_image_whenever_a_source_changes() {
 fn tilt_runs_every_kind_at_once_and_forwards_ports_that_exist() {
     quorate_requirements::require!(TILT);
     let mut arguments: Vec<_> = kinds().iter().map(|kind| kind.kind_names().app).collect();
-    arguments.push("--monitoring");
+    let proxied = evaluate(&arguments).unwrap();
+    for kind in stateful_kinds() {
+        let manifest = &proxied[&format!("{}-clients", kind.kind_names().app)];
+        let connect = format!("connect {}/demo --port ", kind.names().singular);
+        assert!(manifest.to_string().contains(&connect), "{manifest}");
+    }
+    arguments.extend(["--monitoring", "--docker"]);
     let manifests = evaluate(&arguments).unwrap();
     for name in [OPERATOR, "prometheus", "grafana"] {
         let pod = pod_spec(&manifests[name]);

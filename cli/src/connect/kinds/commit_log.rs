@@ -23,7 +23,7 @@ pub(super) const PROFILE: Profile = Profile {
 };
 
 async fn credentials(access: &Access, args: &ConnectArgs) -> Result<Option<Credentials>> {
-    let auth = &access.resource()["spec"]["auth"];
+    let auth = access.auth();
     if args.cert.is_some() {
         ensure!(
             auth["clientCaSecretName"].is_string(),

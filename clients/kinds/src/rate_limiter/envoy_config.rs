@@ -11,8 +11,6 @@ use serde_json::{Value, json};
 
 use super::protection::{CLIENT_PORT, MAX_REQUESTS, Protection, message_timeout};
 
-/// The environment variable from which Envoy reads the clients' password.
-pub const PASSWORD_VARIABLE: &str = "QUORATE_PASSWORD";
 /// The largest request body outside the stream prefixes.
 const MAX_BODY_BYTES: u32 = 32 << 20;
 
@@ -259,8 +257,7 @@ impl Protection {
     fn grpc_service(&self, service: Option<&str>) -> Value {
         let mut metadata =
             Vec::from_iter(service.map(|name| json!({ "key": SERVICE_HEADER, "value": name })));
-        if self.needs_password() {
-            let value = format!("Bearer %ENVIRONMENT({PASSWORD_VARIABLE})%");
+        if let Some(value) = &self.authorization {
             metadata.push(json!({ "key": "authorization", "value": value }));
         }
         json!({ "envoy_grpc": { "cluster_name": "limiter" }, "initial_metadata": metadata })

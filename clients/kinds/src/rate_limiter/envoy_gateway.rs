@@ -4,7 +4,8 @@ use anyhow::{Context, Result, ensure};
 use quorate_wire::rate_limiter::SERVICE_HEADER;
 use serde_json::{Value, json};
 
-use super::protection::{CLIENT_PORT, MAX_REQUESTS, Protection, message_timeout};
+use super::envoy_config::http_filter;
+use super::protection::{CLIENT_PORT, MAX_REQUESTS, Protection, kind, message_timeout};
 
 const ENVOY_GATEWAY: &str = "gateway.envoyproxy.io/v1alpha1";
 const GATEWAY_API: &str = "gateway.networking.k8s.io";
@@ -26,10 +27,6 @@ impl Protection {
             .service
             .as_ref()
             .context("--gateway needs a resource with spec.backpressure")?;
-        ensure!(
-            !self.needs_password(),
-            "an EnvoyExtensionPolicy cannot send the password of spec.auth; remove it, and restrict spec.networkPolicy.clients instead"
-        );
         let (limiter, home) = (self.metadata("name")?, self.metadata("namespace")?);
         let backend = format!("{limiter}-rlm-client");
         let name = format!("{limiter}-rlm-{}", service.name.to_ascii_lowercase());
@@ -68,6 +65,19 @@ impl Protection {
                 &admission,
             ),
         ];
+        if let Some(authorization) = &self.authorization {
+            let cluster = format!("envoyextensionpolicy/{namespace}/{name}/extproc/0");
+            let gateway =
+                json!({ "group": GATEWAY_API, "kind": "Gateway", "name": gateway["name"] });
+            let patches = [authorization_patch(&cluster, authorization)];
+            let spec = json!({ "targetRef": gateway, "type": "JSONPatch", "jsonPatches": patches });
+            objects.push(object(
+                ENVOY_GATEWAY,
+                "EnvoyPatchPolicy",
+                (gateway_namespace, &name),
+                &spec,
+            ));
+        }
         let backends = json!([{ "group": "", "kind": "Service", "name": backend }]);
         if namespace != home {
             let from = json!({ "group": "gateway.envoyproxy.io", "kind": "EnvoyExtensionPolicy", "namespace": namespace });
@@ -79,12 +89,11 @@ impl Protection {
                 &spec,
             ));
         }
-        if let Some(tls) = self.resource["spec"].get("tls") {
-            let authority = match tls.get("secretName") {
-                Some(secret) => json!({ "group": "", "kind": "Secret", "name": secret }),
-                None => {
-                    json!({ "group": "", "kind": "ConfigMap", "name": format!("{limiter}-rlm-ca") })
-                }
+        let tls = kind().tls_state(&self.resource);
+        if let Some(secret) = tls.ca_secret() {
+            let authority = match tls.ca_config_map() {
+                Some(name) => json!({ "group": "", "kind": "ConfigMap", "name": name }),
+                None => json!({ "group": "", "kind": "Secret", "name": secret }),
             };
             let spec = json!({ "targetRefs": backends, "validation": {
                 "hostname": format!("{backend}.{home}.svc"), "caCertificateRefs": [authority],
@@ -98,6 +107,27 @@ impl Protection {
         }
         Ok(objects)
     }
+}
+
+/// An EnvoyExtensionPolicy has no field for gRPC metadata, so a filter of its cluster adds the
+/// password. Unlike a request header, it never reaches the protected service.
+fn authorization_patch(cluster: &str, authorization: &str) -> Value {
+    let header = json!({ "key": "authorization", "value": authorization });
+    let mutation =
+        json!({ "append": { "header": header, "append_action": "OVERWRITE_IF_EXISTS_OR_ADD" } });
+    let mutations = json!({ "mutations": { "request_mutations": [mutation] } });
+    json!({
+        "type": "type.googleapis.com/envoy.config.cluster.v3.Cluster",
+        "name": cluster,
+        "operation": {
+            "op": "add",
+            "path": "/typed_extension_protocol_options/envoy.extensions.upstreams.http.v3.HttpProtocolOptions/http_filters",
+            "value": [
+                http_filter("header_mutation", "HeaderMutation", mutations),
+                http_filter("upstream_codec", "UpstreamCodec", json!({})),
+            ],
+        },
+    })
 }
 
 /// The namespace of a policy's target, and the reference to it.
@@ -128,8 +158,9 @@ mod tests {
             "priorities": [{ "name": "a", "when": [{ "key": "path", "prefix": "/a" }, { "key": "x-plan", "value": "gold" }] }],
         });
         let mut resource = json!({
+            "apiVersion": "quorate.dev/v1alpha1", "kind": "RateLimiter",
             "metadata": { "name": "demo", "namespace": "shop" },
-            "spec": { "rules": [], "tls": { "issuer": "Operator" }, "backpressure": { "services": [service] } },
+            "spec": { "rules": [], "backpressure": { "services": [service] } },
         });
         let policies = |resource: &Value, route| {
             let target = GatewayTarget {
@@ -141,7 +172,24 @@ mod tests {
         };
         let objects = policies(&resource, None).unwrap();
         let namespaces = objects.iter().map(|it| &it["metadata"]["namespace"]);
-        assert_eq!(Vec::from_iter(namespaces), ["edge", "edge", "shop", "shop"]);
+        assert_eq!(
+            Vec::from_iter(namespaces),
+            ["edge", "edge", "edge", "shop", "shop"]
+        );
+        let patch = &objects[2]["spec"]["jsonPatches"][0];
+        assert_eq!(
+            patch["name"],
+            "envoyextensionpolicy/edge/demo-rlm-shop/extproc/0"
+        );
+        assert!(
+            patch
+                .to_string()
+                .contains("Bearer %ENVIRONMENT(QUORATE_PASSWORD)%")
+        );
+        assert_eq!(
+            objects[4]["spec"]["validation"]["caCertificateRefs"][0]["name"],
+            "demo-rlm-ca"
+        );
         let removed = &objects[0]["spec"]["headers"]["earlyRequestHeaders"]["remove"];
         assert_eq!(*removed, json!(["x-plan", "x-tenant", "x-quorate-degrade"]));
         assert_eq!(objects[1]["spec"]["extProc"][0]["messageTimeout"], "4s");
@@ -149,13 +197,9 @@ mod tests {
         let objects = policies(&resource, Some("cart")).unwrap();
         assert!(objects.iter().all(|it| it["kind"] != "ReferenceGrant"));
 
-        resource["spec"]["auth"] = json!({ "secretName": "a" });
-        assert!(
-            policies(&resource, None)
-                .unwrap_err()
-                .to_string()
-                .contains("spec.auth")
-        );
+        resource["spec"]["auth"] = json!({ "anonymous": true });
+        resource["spec"]["tls"] = json!({ "clients": "Plaintext" });
+        assert_eq!(policies(&resource, Some("cart")).unwrap().len(), 2);
         resource["spec"]["backpressure"]["services"][0]["tenants"]["key"] = "X-Tenant".into();
         assert!(
             policies(&resource, None)

@@ -8,9 +8,9 @@ mod load;
 mod model_service;
 mod protection;
 
-pub use envoy_config::{Address, EnvoyConfig, PASSWORD_VARIABLE, http_filter};
+pub use envoy_config::{Address, EnvoyConfig, http_filter};
 pub use envoy_gateway::GatewayTarget;
 pub use envoy_process::Envoy;
 pub use load::{Load, Sample, Summary};
 pub use model_service::ModelService;
-pub use protection::Protection;
+pub use protection::{PASSWORD_VARIABLE, Protection};

@@ -3,11 +3,16 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, bail, ensure};
+use quorate_plan::{AnyKind, kinds};
 use quorate_wire::rate_limiter::{
     Backpressure, DEGRADE_HEADER, OnPartition, ProtectedService, REQUEST_KEYS, Rule, SERVICE_HEADER,
 };
 use serde_json::Value;
 
+use crate::credentials::Credentials;
+
+/// The environment variable from which Envoy reads the clients' password.
+pub const PASSWORD_VARIABLE: &str = "QUORATE_PASSWORD";
 /// The port for gRPC and HTTP.
 pub(super) const CLIENT_PORT: u16 = 8081;
 /// Replaces Envoy's limit of 1,024 requests per cluster, which would shed without priorities.
@@ -26,11 +31,15 @@ pub struct Protection {
     pub untrusted_headers: BTreeSet<String>,
     /// Whether requests pass while no member responds.
     pub fails_open: bool,
+    /// The value of `Authorization` in calls to the members, in Envoy's format syntax. `None` if
+    /// clients are anonymous.
+    pub(super) authorization: Option<String>,
 }
 
 impl Protection {
     /// Reads a stored resource. `service` may be omitted if it has only one.
     pub fn new(resource: &Value, service: Option<&str>) -> Result<Self> {
+        let resource = &quorate_plan::with_defaults(resource);
         let spec = &resource["spec"];
         let unreadable = "cannot read the resource; upgrade the CLI";
         let backpressure: Option<Backpressure> =
@@ -54,6 +63,10 @@ impl Protection {
             untrusted_headers: service.map(header_keys).transpose()?.unwrap_or_default(),
             fails_open: service.is_none_or(|it| it.on_partition != OnPartition::Deny),
             service: service.cloned(),
+            authorization: kind()
+                .auth(resource)
+                .is_object()
+                .then(|| format!("Bearer %ENVIRONMENT({PASSWORD_VARIABLE})%")),
         })
     }
 
@@ -66,9 +79,9 @@ impl Protection {
         Ok(())
     }
 
-    /// Whether the members ask for a password.
-    pub fn needs_password(&self) -> bool {
-        !self.resource["spec"]["auth"].is_null()
+    /// Puts the password in the configuration. Otherwise Envoy reads [`PASSWORD_VARIABLE`].
+    pub fn include(&mut self, credentials: &Credentials) {
+        self.authorization = Some(credentials.authorization().replace('%', "%%"));
     }
 
     pub(super) fn removed_headers(&self) -> impl Iterator<Item = &str> {
@@ -81,6 +94,11 @@ impl Protection {
             .as_str()
             .with_context(|| format!("the resource has no {field}"))
     }
+}
+
+pub(super) fn kind() -> &'static dyn AnyKind {
+    let found = kinds().iter().find(|it| it.names().kind == "RateLimiter");
+    *found.expect("RateLimiter is a shipped kind")
 }
 
 /// How long Envoy waits for an admission decision, in whole seconds.

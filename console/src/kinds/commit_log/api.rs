@@ -89,7 +89,7 @@ pub async fn get<T: DeserializeOwned>(
 }
 
 async fn credentials(page: &Page) -> Result<Option<Credentials>> {
-    let auth = &page.resource()["spec"]["auth"];
+    let auth = page.access().auth();
     ensure!(
         auth.is_null() || auth["usersSecretName"].is_string(),
         "this CommitLog accepts only client certificates, and the console logs in as a super user \
