@@ -21,7 +21,7 @@ spec:
   # With `declaredTopics: [{name: orders, partitions: 12}]` the brokers create a topic and keep it so. `users` does the same for
   # ACLs and quotas: see docs/kinds/commit-log/declarations.md.
 
-  # The image (`image: registry.example.com/quorate:0.6.0`) defaults to the operator's, or on this machine to the
+  # The image (`image: registry.example.com/quorate:0.7.0`) defaults to the operator's, or on this machine to the
   # `quorate-commit-log` next to `quorate`.
 
   # The size can grow later; the class (`storageClassName: fast`) cannot change.
@@ -42,9 +42,9 @@ spec:
   #  maxRequestBytes: 16777216
   #  maxFetchBytes: 16777216
 
-  # With `tls: {issuer: Operator}` client and inter-broker connections use TLS.
-  # With `auth: {usersSecretName: NAME, superUsers: ["User:admin"]}` clients must authenticate, and ACLs apply.
-  # With `auth` and `listeners: {external: {type: LoadBalancer}}` clients outside Kubernetes can connect.
+  # Clients use TLS and a generated login in the Secret demo-clg-auth. `quorate connect` supplies both.
+  # The opt-outs are `auth: {anonymous: true}` and `tls: {clients: Plaintext}`.
+  # With `listeners: {external: {type: LoadBalancer}}` clients outside Kubernetes can connect.
 
   # With `backup: {schedule: "@hourly", volume: {claimName: NAME}}` it is backed up: see docs/operate/backup.md.
 

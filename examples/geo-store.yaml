@@ -20,9 +20,8 @@ spec:
   # The number of members in each region. With 3, a region keeps serving while one member is down.
   #replicas: 1
 
-  # In a region with more members than its replicationFactor, a Redis transaction or script is isolated only if its keys share
-  # a hash tag, as {cart:7}:items and {cart:7}:total do. This refuses the others with CROSSSLOT. By default they run key by key.
-  strictIsolation: true
+  # Members refuse what they cannot keep. `allowMultipleWinners: true` runs SET NX, WATCH and pops, although several clients
+  # can then win. `strictIsolation: false` runs a transaction key by key if its keys are on different members.
 
   # To join regions in other clusters, see `storeId`, `memberService` and `remoteRegions` in docs/kinds/geo-store/operations.md.
 
@@ -41,7 +40,7 @@ spec:
   # How far a region may be behind another before that counts against the divergence objective.
   #divergenceObjectiveMs: 5000
 
-  # The image (`image: registry.example.com/quorate:0.6.0`) defaults to the operator's, or on this machine to the
+  # The image (`image: registry.example.com/quorate:0.7.0`) defaults to the operator's, or on this machine to the
   # `quorate-geo-store` next to `quorate`.
 
   # Memory is raised to what the cache and the hints need.
@@ -52,11 +51,8 @@ spec:
 
   # `backup` and `restoreFrom` are described in docs/operate/backup.md.
 
-  # With `tls: {issuer: Operator}` clients speak TLS, and with `auth: {secretName: NAME}` they must give its `password`.
-
-  # Plain HTTP requests must name a Service or pod of this resource, an IP address, localhost or a host in this list, such as
-  # that of an Ingress. This prevents DNS rebinding. Without the field, every host is accepted.
-  allowedHosts: []
+  # Clients use TLS and the generated password in the Secret demo-geo-auth. `quorate connect` supplies both.
+  # The opt-outs are `auth: {anonymous: true}` and `tls: {clients: Plaintext}`.
 
   #service:
   #  type: ClusterIP

@@ -31,7 +31,7 @@ spec:
   #  mergeBytes: 1048576
   #  replaceAfterMs: 300000
 
-  # The image (`image: registry.example.com/quorate:0.6.0`) defaults to the operator's, or on this machine to the
+  # The image (`image: registry.example.com/quorate:0.7.0`) defaults to the operator's, or on this machine to the
   # `quorate-kv-store` next to `quorate`.
 
   # The size can grow later; the class (`storageClassName: fast`) cannot change.
@@ -52,8 +52,8 @@ spec:
   #  requestTimeoutMs: 5000
   #  maxPendingRequests: 10000
 
-  # With `tls: {issuer: Operator}` client and peer connections use TLS.
-  # With `auth: {secretName: NAME}` HTTP clients need the password, and DynamoDB clients an access key.
+  # Clients use TLS and the generated password in the Secret demo-kvs-auth. `quorate connect` supplies both.
+  # The opt-outs are `auth: {anonymous: true}` and `tls: {clients: Plaintext}`.
   # With `backup: {schedule: "@daily", volume: {claimName: NAME}}` it is backed up: see docs/operate/backup.md.
 
   #service:

@@ -1,4 +1,4 @@
-# A replicated key-value store of three members, over plain HTTP: it tolerates the loss of one.
+# A replicated key-value store of three members: it tolerates the loss of one.
 #
 #   quorate example raftcluster | quorate up -f -       on this machine
 #   quorate example raftcluster | kubectl apply -f -    on Kubernetes, with the operator running
@@ -16,7 +16,7 @@ spec:
   # Serves etcd's v3 API at `status.endpoints.etcd`: see docs/kinds/raft-cluster/compatibility.md, which also describes `history`.
   etcd: {}
 
-  # The image (`image: registry.example.com/quorate:0.6.0`) defaults to the operator's, or on this machine to the
+  # The image (`image: registry.example.com/quorate:0.7.0`) defaults to the operator's, or on this machine to the
   # `quorate-raft-cluster` next to `quorate`.
 
   # The size can grow later; the class (`storageClassName: fast`) cannot change.
@@ -58,9 +58,8 @@ spec:
 
   # `backup` and `restoreFrom` are described in docs/operate/backup.md.
 
-  # With `auth: {secretName: NAME}` clients must send that Secret's `password`.
-
-  # With `tls: {issuer: Operator}` all listeners except health use TLS.
+  # Clients use TLS and the generated password in the Secret demo-rcl-auth. `quorate connect` supplies both.
+  # The opt-outs are `auth: {anonymous: true}` and `tls: {clients: Plaintext}`.
 
   #service:
   #  type: ClusterIP

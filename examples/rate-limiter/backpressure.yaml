@@ -11,7 +11,6 @@ metadata:
 spec:
   mode: Cluster
   replicas: 3
-  allowedHosts: []
   # No fixed rates. Without this line, each address is limited to 100 requests per second.
   rules: []
   backpressure:

@@ -21,4 +21,3 @@ spec:
   pricing:
     currency: EUR
     perHour: { cpu: "0.04", memory: "0.005" }
-  allowedHosts: []
