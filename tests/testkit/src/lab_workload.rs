@@ -7,26 +7,27 @@ use anyhow::{Context, Result, ensure};
 use quorate_check::{Budget, Checker, make_one_read_stale};
 use quorate_history::{History, Recorder, Verdict};
 use quorate_lab_plan::{Routing, WorkloadName};
-use quorate_lab_workloads::{Config, Credentials, Endpoints, Node, Running, default_checkers};
+use quorate_lab_workloads::{Config, Endpoints, Node, Running, default_checkers};
 use quorate_net_client::dialer::Dialer;
 use serde_json::Value;
 use tokio::runtime::Runtime;
 
+use crate::credentials::Credentials;
 use crate::trust::Trust;
 use crate::workload::{RunningWorkload, Workload};
 
 /// Added to a client's pause, to turn it into a rate.
 const TYPICAL_LATENCY: Duration = Duration::from_millis(3);
 
-/// A further check of the history. It also gets the base URLs.
-type Verify = fn(&History, &[String]) -> Result<()>;
+/// A further check of the history. It also gets the base URLs and their credentials.
+type Verify = fn(&History, &[String], &Credentials) -> Result<()>;
 
 /// A workload that must be valid under its default checkers.
 pub(crate) struct LabWorkload {
     pub config: Config,
+    /// Replaces the CA of the credentials.
     pub trust: Option<Trust>,
     pub dialer: Option<Arc<dyn Dialer>>,
-    pub credentials: Option<Credentials>,
     pub verify: Option<Verify>,
 }
 
@@ -50,7 +51,6 @@ impl LabWorkload {
             config,
             trust: None,
             dialer: None,
-            credentials: None,
             verify: None,
         }
     }
@@ -68,7 +68,7 @@ impl LabWorkload {
     }
 }
 
-fn detects_a_stale_read(history: &History, _: &[String]) -> Result<()> {
+fn detects_a_stale_read(history: &History, _: &[String], _: &Credentials) -> Result<()> {
     let stale = make_one_read_stale(history).context("the history has no read after two writes")?;
     let result = quorate_check::run(&Checker::Linearizable, &stale, &Budget::default())?;
     ensure!(
@@ -83,6 +83,7 @@ struct RunningClients {
     endpoints: Endpoints,
     recorder: Arc<Recorder>,
     checkers: Vec<Checker>,
+    credentials: Credentials,
     verify: Option<Verify>,
 }
 
@@ -101,20 +102,29 @@ fn nodes(urls: &[String]) -> Vec<Node> {
 }
 
 impl Workload for LabWorkload {
-    fn start(self, urls: Vec<String>, runtime: &Runtime) -> Result<Box<dyn RunningWorkload>> {
+    fn start_as(
+        self,
+        urls: Vec<String>,
+        credentials: &Credentials,
+        runtime: &Runtime,
+    ) -> Result<Box<dyn RunningWorkload>> {
         let Self {
             config,
             trust,
             dialer,
-            credentials,
             verify,
         } = self;
+        let trust = trust.or_else(|| credentials.trust());
         let trust = trust.as_ref().map(Trust::load).transpose()?;
+        let login = |password| quorate_lab_workloads::Credentials {
+            user: credentials.username.clone(),
+            password,
+        };
         let endpoints = Endpoints {
             nodes: nodes(&urls),
             dialer,
             trust,
-            credentials,
+            credentials: credentials.password.clone().map(login),
         };
         let (checkers, recorder) = (default_checkers(&config), Arc::<Recorder>::default());
         let running = runtime.block_on(quorate_lab_workloads::start(
@@ -127,6 +137,7 @@ impl Workload for LabWorkload {
             endpoints,
             recorder,
             checkers,
+            credentials: credentials.clone(),
             verify,
         }))
     }
@@ -175,7 +186,7 @@ impl RunningWorkload for RunningClients {
         finished.with_context(|| summary.clone())?;
         ensure!(Verdict::of(&results) == Verdict::Valid, summary);
         if let Some(verify) = self.verify {
-            verify(&history, urls)?;
+            verify(&history, urls, &self.credentials)?;
         }
         Ok(summary)
     }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use tokio::runtime::Runtime;
 
-use crate::{RunningWorkload, Workload};
+use crate::{Credentials, RunningWorkload, Workload};
 
 /// Writes that must be acknowledged before the first fault, and after each.
 const WRITES: usize = 250;
@@ -54,8 +54,21 @@ impl Load {
     /// # Errors
     /// The clients cannot start, or are not served.
     pub fn start(name: &str, endpoints: Vec<String>, workload: impl Workload) -> Result<Self> {
+        Self::start_as(name, endpoints, &Credentials::default(), workload)
+    }
+
+    /// [`Load::start`] for clients that log in.
+    ///
+    /// # Errors
+    /// As [`Load::start`].
+    pub fn start_as(
+        name: &str,
+        endpoints: Vec<String>,
+        credentials: &Credentials,
+        workload: impl Workload,
+    ) -> Result<Self> {
         let writes = if is_soak() { SOAK_WRITES } else { WRITES };
-        Self::start_with(name, endpoints, workload, writes)
+        Self::start_with(name, endpoints, credentials, workload, writes)
     }
 
     /// [`Load::start`] for clients with long pauses. It waits for fewer writes, also after each fault.
@@ -63,17 +76,31 @@ impl Load {
     /// # Errors
     /// As [`Load::start`].
     pub fn start_slow(name: &str, endpoints: Vec<String>, workload: impl Workload) -> Result<Self> {
+        Self::start_slow_as(name, endpoints, &Credentials::default(), workload)
+    }
+
+    /// [`Load::start_slow`] for clients that log in.
+    ///
+    /// # Errors
+    /// As [`Load::start`].
+    pub fn start_slow_as(
+        name: &str,
+        endpoints: Vec<String>,
+        credentials: &Credentials,
+        workload: impl Workload,
+    ) -> Result<Self> {
         let writes = if is_soak() {
             SLOW_SOAK_WRITES
         } else {
             SLOW_WRITES
         };
-        Self::start_with(name, endpoints, workload, writes)
+        Self::start_with(name, endpoints, credentials, workload, writes)
     }
 
     fn start_with(
         name: &str,
         endpoints: Vec<String>,
+        credentials: &Credentials,
         workload: impl Workload,
         writes: usize,
     ) -> Result<Self> {
@@ -81,7 +108,7 @@ impl Load {
             .worker_threads(1)
             .enable_all()
             .build()?;
-        let clients = workload.start(endpoints, &runtime)?;
+        let clients = workload.start_as(endpoints, credentials, &runtime)?;
         let load = Self {
             name: name.to_owned(),
             writes,

@@ -3,13 +3,28 @@
 use anyhow::Result;
 use tokio::runtime::Runtime;
 
+use crate::Credentials;
+
 /// A workload that has not started yet.
-pub trait Workload {
+pub trait Workload: Sized {
     /// Starts the clients on these base URLs. Each always has an operation in flight.
     ///
     /// # Errors
     /// When they cannot start.
-    fn start(self, endpoints: Vec<String>, runtime: &Runtime) -> Result<Box<dyn RunningWorkload>>;
+    fn start_as(
+        self,
+        endpoints: Vec<String>,
+        credentials: &Credentials,
+        runtime: &Runtime,
+    ) -> Result<Box<dyn RunningWorkload>>;
+
+    /// [`Self::start_as`] for anonymous clients.
+    ///
+    /// # Errors
+    /// When they cannot start.
+    fn start(self, endpoints: Vec<String>, runtime: &Runtime) -> Result<Box<dyn RunningWorkload>> {
+        self.start_as(endpoints, &Credentials::default(), runtime)
+    }
 }
 
 /// A running workload. Times are microseconds since it started.

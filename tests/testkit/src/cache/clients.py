@@ -9,10 +9,12 @@ the previous line. At the end all keys are read, and the result is printed as on
     clients.py SECONDS HOST:PORT...
 
 SECONDS is each client's pause between writes. A line on standard input replaces the addresses used for reconnecting.
+REDIS_CA_FILE turns TLS on, and REDIS_PASSWORD the login.
 """
 
 import json
 import math
+import os
 import sys
 import threading
 import time
@@ -29,6 +31,11 @@ RECONNECT_AFTER = 5
 PAUSE, addresses = float(sys.argv[1]), sys.argv[2:]
 KEYS = min(MAX_KEYS, math.ceil(MAX_ROUND / PAUSE)) if PAUSE else MAX_KEYS
 FAILURES = (RedisError, OSError, RedisClusterException)
+OPTIONS = {"socket_timeout": 2, "socket_connect_timeout": 1, "password": os.getenv("REDIS_PASSWORD")}
+if ca_file := os.getenv("REDIS_CA_FILE"):
+    # Each connection loads the default CAs, which is slow with the system's. Certificates lack the pods' IP addresses.
+    os.environ["SSL_CERT_FILE"] = ca_file
+    OPTIONS |= {"ssl": True, "ssl_check_hostname": False}
 
 
 def connect():
@@ -36,7 +43,7 @@ def connect():
         try:
             parts = [address.rsplit(":", 1) for address in addresses]
             nodes = [ClusterNode(host, int(port)) for host, port in parts]
-            return RedisCluster(startup_nodes=nodes, socket_timeout=2, socket_connect_timeout=1)
+            return RedisCluster(startup_nodes=nodes, **OPTIONS)
         except FAILURES:
             time.sleep(0.02)
 

@@ -2,7 +2,6 @@
 //! lost, duplicated and reordered records.
 
 use std::io::{BufRead, BufReader, Read};
-use std::net::IpAddr;
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -10,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 use quorate_check::commit_log::{Anomaly, LogChecker};
 
 use super::TOPIC;
-use crate::nameserver::program;
+use super::kcat::Kcat;
 
 /// The prefix of kcat's delivery report. The offset follows it.
 const DELIVERED: &str = "% Message delivered to partition 0 (offset ";
@@ -63,14 +62,12 @@ impl LiveChecker {
     }
 
     /// Starts the live consumer unless it is running. kcat exits if its first request gets no response.
-    pub fn start_consumer(&self, addresses: &str, nameserver: Option<IpAddr>) -> Result<()> {
+    pub fn start_consumer(&self, addresses: &str, kcat: &Kcat) -> Result<()> {
         let mut seen = self.observations();
         if seen.consumer.is_some() {
             return Ok(());
         }
-        let mut child = reader(addresses, nameserver, seen.consumed)
-            .arg("-E")
-            .spawn()?;
+        let mut child = reader(addresses, kcat, seen.consumed).arg("-E").spawn()?;
         let output = child.stdout.take().context("kcat has no stdout")?;
         seen.consumer = Some(child);
         let checker = self.clone();
@@ -96,16 +93,11 @@ impl LiveChecker {
     }
 
     /// Reads the whole topic and checks it against all observations and the number of records written. Returns a summary.
-    pub fn check(
-        &self,
-        addresses: &str,
-        nameserver: Option<IpAddr>,
-        written: u64,
-    ) -> Result<String> {
+    pub fn check(&self, addresses: &str, kcat: &Kcat, written: u64) -> Result<String> {
         self.stop_consumer();
         let mut seen = self.observations();
         seen.anomaly.map_or(Ok(()), Err)?;
-        let mut reader = reader(addresses, nameserver, 0).arg("-e").spawn()?;
+        let mut reader = reader(addresses, kcat, 0).arg("-e").spawn()?;
         let mut next = 0;
         for line in lines(reader.stdout.take().context("kcat has no stdout")?) {
             let (offset, value) = record(&line);
@@ -141,9 +133,9 @@ impl LiveChecker {
     }
 }
 
-fn reader(addresses: &str, nameserver: Option<IpAddr>, from: i64) -> Command {
-    let mut kcat = program("kcat", nameserver);
-    kcat.args(["-b", addresses, "-C", "-t", TOPIC, "-p", "0", "-q"])
+fn reader(addresses: &str, kcat: &Kcat, from: i64) -> Command {
+    let mut kcat = kcat.command(addresses);
+    kcat.args(["-C", "-t", TOPIC, "-p", "0", "-q"])
         .args(["-o", &from.to_string(), "-f", "%o %s\n"])
         .args(["-X", "check.crcs=true"])
         .stdout(Stdio::piped());

@@ -1,7 +1,6 @@
 //! The producer of the CommitLog fault tests: kcat, fed with increasing numbers.
 
 use std::io::{BufWriter, Write};
-use std::net::IpAddr;
 use std::process::{Child, ChildStdin, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 
 use super::TOPIC;
 use super::checker::LiveChecker;
-use crate::nameserver::program;
+use super::kcat::Kcat;
 
 /// Limit on unacknowledged records, which gives backpressure.
 const IN_FLIGHT: &str = "queue.buffering.max.messages=1000";
@@ -41,11 +40,12 @@ impl Writer {
     pub fn start(
         addresses: &str,
         pause: Duration,
-        nameserver: Option<IpAddr>,
+        kcat: &Kcat,
         checker: LiveChecker,
     ) -> Result<Self> {
-        let mut child = program("kcat", nameserver)
-            .args(["-b", addresses, "-P", "-t", TOPIC, "-p", "0", "-E", "-vv"])
+        let mut child = kcat
+            .command(addresses)
+            .args(["-P", "-t", TOPIC, "-p", "0", "-E", "-vv"])
             .args(TIMEOUT_ARGS)
             .args(["-X", "enable.idempotence=true", "-X", IN_FLIGHT])
             .args(["-X", "reconnect.backoff.max.ms=200"])

@@ -7,7 +7,7 @@ use quorate_lab_plan::{Routing, WorkloadName};
 use tokio::runtime::Runtime;
 
 use crate::lab_workload::LabWorkload;
-use crate::{RunningWorkload, Trust, Workload};
+use crate::{Credentials, RunningWorkload, Trust, Workload};
 
 /// It exceeds the default session timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(2500);
@@ -34,7 +34,12 @@ impl Default for GeoWorkload {
 }
 
 impl Workload for GeoWorkload {
-    fn start(self, endpoints: Vec<String>, runtime: &Runtime) -> Result<Box<dyn RunningWorkload>> {
+    fn start_as(
+        self,
+        endpoints: Vec<String>,
+        credentials: &Credentials,
+        runtime: &Runtime,
+    ) -> Result<Box<dyn RunningWorkload>> {
         let mut workload = quorate_lab_plan::Workload::new(WorkloadName::Crdt);
         (workload.timeout, workload.routing) = (REQUEST_TIMEOUT, Some(Routing::Random));
         let clients = LabWorkload::new("GeoStore", workload, self.clients, self.pause);
@@ -42,6 +47,6 @@ impl Workload for GeoWorkload {
             trust: self.trust,
             ..clients
         }
-        .start(endpoints, runtime)
+        .start_as(endpoints, credentials, runtime)
     }
 }

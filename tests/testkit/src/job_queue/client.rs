@@ -4,16 +4,20 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use base64::Engine;
-use quorate_net_client::http::{request, send_blocking};
+use quorate_net_client::http::request;
 use serde_json::Value;
+
+use crate::trust::{Trust, http_client};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(7);
 
 /// A token, and the scheduler to send it to. Each request has its own connection.
 #[derive(Clone, Debug)]
 pub struct Client {
-    /// A base URL without TLS.
+    /// A base URL.
     pub endpoint: String,
+    /// The TLS settings, for an `https` URL.
+    pub trust: Option<Trust>,
     /// The bearer token.
     pub token: String,
 }
@@ -28,6 +32,7 @@ impl Client {
         )?;
         Ok(Self {
             endpoint: endpoint.into(),
+            trust: None,
             token: String::from_utf8(token)?,
         })
     }
@@ -38,7 +43,13 @@ impl Client {
         let mut headers = vec![("authorization", bearer.as_str())];
         headers.extend(key.map(|key| ("idempotency-key", key)));
         let request = request(method, &url, &headers, body.to_owned())?;
-        let response = send_blocking(request, REQUEST_TIMEOUT)?;
+        let client = http_client(self.trust.as_ref(), 0)?;
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()?;
+        let response = runtime.block_on(async {
+            tokio::time::timeout(REQUEST_TIMEOUT, client.send(request)).await?
+        })?;
         let body = str::from_utf8(response.body())?;
         ensure!(response.status().is_success(), "{method} {path}: {body}");
         Ok(body.into())

@@ -5,12 +5,11 @@ use std::time::Duration;
 
 use anyhow::Result;
 use quorate_lab_plan::WorkloadName;
-use quorate_lab_workloads::Credentials;
 use serde_json::json;
 use tokio::runtime::Runtime;
 
 use crate::lab_workload::LabWorkload;
-use crate::{RunningWorkload, Workload};
+use crate::{Credentials, RunningWorkload, Workload};
 
 /// One for each scheduler of the largest cluster.
 const CLIENTS: u64 = 5;
@@ -27,14 +26,20 @@ pub struct JobWorkload {
 }
 
 impl Workload for JobWorkload {
-    fn start(self, endpoints: Vec<String>, runtime: &Runtime) -> Result<Box<dyn RunningWorkload>> {
+    fn start_as(
+        self,
+        endpoints: Vec<String>,
+        credentials: &Credentials,
+        runtime: &Runtime,
+    ) -> Result<Box<dyn RunningWorkload>> {
         let options = quorate_lab_plan::Workload::new(WorkloadName::Jobs);
         let mut workload = LabWorkload::new("JobQueue", options, CLIENTS, self.pause);
         workload.config.spec = json!({ "tenants": [{ "quota": { "cpu": self.quota_cpus } }] });
-        workload.credentials = Some(Credentials {
-            user: None,
-            password: self.token,
-        });
-        workload.start(endpoints, runtime)
+        let credentials = &Credentials {
+            ca_file: credentials.ca_file.clone(),
+            username: None,
+            password: Some(self.token),
+        };
+        workload.start_as(endpoints, credentials, runtime)
     }
 }

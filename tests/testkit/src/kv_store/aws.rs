@@ -43,3 +43,16 @@ pub fn check_with_boto3(dynamodb_url: &str) -> Result<()> {
     python.env("PYTHONPATH", boto3_path()?);
     output(python.args(["-c", include_str!("boto3_check.py"), dynamodb_url])).map(drop)
 }
+
+/// [`check_with_boto3`] with the endpoint and the key that this `quorate connect` command supplies.
+pub fn check_with_boto3_through(mut connect: Command) -> Result<()> {
+    let python = r#"exec python3 -c "$0" "$AWS_ENDPOINT_URL_DYNAMODB""#;
+    connect.args(["--", "sh", "-c", python, include_str!("boto3_check.py")]);
+    connect.env("PYTHONPATH", boto3_path()?).envs([
+        ("AWS_EC2_METADATA_DISABLED", "true"),
+        ("AWS_CONFIG_FILE", "/dev/null"),
+        ("AWS_SHARED_CREDENTIALS_FILE", "/dev/null"),
+        ("no_proxy", "*"),
+    ]);
+    output(&mut connect).map(drop)
+}

@@ -6,7 +6,7 @@ use anyhow::Result;
 use tokio::runtime::Runtime;
 
 use crate::lab_workload::LabWorkload;
-use crate::{RunningWorkload, Trust, Workload};
+use crate::{Credentials, RunningWorkload, Trust, Workload};
 
 /// The workload's settings. Each operation goes to any member.
 #[derive(Clone, Debug)]
@@ -30,8 +30,16 @@ impl Default for KvWorkload {
 }
 
 impl Workload for KvWorkload {
-    fn start(self, endpoints: Vec<String>, runtime: &Runtime) -> Result<Box<dyn RunningWorkload>> {
-        LabWorkload::registers("KvStore", self.clients, self.pause, self.trust)
-            .start(endpoints, runtime)
+    fn start_as(
+        self,
+        endpoints: Vec<String>,
+        credentials: &Credentials,
+        runtime: &Runtime,
+    ) -> Result<Box<dyn RunningWorkload>> {
+        LabWorkload::registers("KvStore", self.clients, self.pause, self.trust).start_as(
+            endpoints,
+            credentials,
+            runtime,
+        )
     }
 }

@@ -14,7 +14,7 @@ use tokio::runtime::Runtime;
 
 use crate::lab_workload::LabWorkload;
 use crate::python::python_path;
-use crate::{RunningWorkload, Workload};
+use crate::{Credentials, RunningWorkload, Workload};
 
 /// Each user's limit per hour.
 pub const LIMIT: usize = 12;
@@ -74,10 +74,11 @@ pub fn allowed(endpoints: &[String], requests: usize) -> Result<Vec<usize>> {
 /// A member does not respond in time.
 pub fn allowed_by(key: &str, endpoints: &[String], requests: usize) -> Result<Vec<usize>> {
     let users: Vec<_> = (0..USERS).map(|user| format!("user-{user}")).collect();
-    allowed_for(key, &users, endpoints, requests)
+    allowed_for(&Credentials::default(), key, &users, endpoints, requests)
 }
 
 fn allowed_for(
+    credentials: &Credentials,
     key: &str,
     users: &[String],
     endpoints: &[String],
@@ -89,7 +90,7 @@ fn allowed_for(
             .flat_map(|_| users)
             .map(|user| json!({ "descriptor": { key: user } }));
         let checks = json!({ "checks": checks.collect::<Vec<_>>() });
-        let response = post(endpoint, "check:batch", &checks)?;
+        let response = post(credentials, endpoint, "check:batch", &checks)?;
         let results = response["results"].as_array();
         let results = results.with_context(|| response.to_string())?;
         for (at, result) in results.iter().enumerate() {
@@ -99,15 +100,16 @@ fn allowed_for(
     Ok(allowed)
 }
 
-fn post(endpoint: &str, path: &str, body: &Value) -> Result<Value> {
+fn post(credentials: &Credentials, endpoint: &str, path: &str, body: &Value) -> Result<Value> {
     let url = format!("{endpoint}/api/v1/{path}");
-    let response = curl(&url, &["--data", &body.to_string()])?;
+    let response = curl(credentials, &url, &["--data", &body.to_string()])?;
     Ok(serde_json::from_str(&response)?)
 }
 
-fn curl(url: &str, options: &[&str]) -> Result<String> {
-    let output = Command::new("curl")
-        .args(["-sS", "--max-time", "5", url])
+fn curl(credentials: &Credentials, url: &str, options: &[&str]) -> Result<String> {
+    let output = credentials
+        .curl(url)
+        .args(["--max-time", "5"])
         .args(options)
         .output()?;
     let detail = String::from_utf8_lossy(&output.stderr);
@@ -120,9 +122,17 @@ fn curl(url: &str, options: &[&str]) -> Result<String> {
 /// # Errors
 /// The member or an owner does not respond in time.
 pub fn owners(key: &str, endpoint: &str) -> Result<Vec<Owner>> {
+    owners_as(&Credentials::default(), key, endpoint)
+}
+
+/// [`owners`] for a client that logs in.
+///
+/// # Errors
+/// As [`owners`].
+pub fn owners_as(credentials: &Credentials, key: &str, endpoint: &str) -> Result<Vec<Owner>> {
     let owner = |user| {
         let check = json!({ "descriptor": { key: format!("user-{user}") } });
-        let detail = &post(endpoint, "explain", &check)?["rules"][0];
+        let detail = &post(credentials, endpoint, "explain", &check)?["rules"][0];
         let is_in_doubt = !detail["inDoubtMs"].is_null();
         ensure!(is_in_doubt || detail["onPartition"].is_null(), "{detail}");
         let name = detail["decidedBy"]
@@ -160,7 +170,12 @@ pub struct RateLimitWorkload {
 }
 
 impl Workload for RateLimitWorkload {
-    fn start(self, endpoints: Vec<String>, runtime: &Runtime) -> Result<Box<dyn RunningWorkload>> {
+    fn start_as(
+        self,
+        endpoints: Vec<String>,
+        credentials: &Credentials,
+        runtime: &Runtime,
+    ) -> Result<Box<dyn RunningWorkload>> {
         let mut options = quorate_lab_plan::Workload::new(WorkloadName::Rate);
         options.keys = Some(USERS as u64);
         // Members may allow a limit locally while a counter's owner is unreachable. Each fault adds
@@ -170,12 +185,16 @@ impl Workload for RateLimitWorkload {
         let mut workload = LabWorkload::new("RateLimiter", options, CLIENTS.into(), pause);
         workload.config.spec = spec();
         workload.verify = Some(check_exhausted);
-        workload.start(endpoints, runtime)
+        workload.start_as(endpoints, credentials, runtime)
     }
 }
 
 /// Checks that each user got the whole limit, and is then refused by every member.
-fn check_exhausted(history: &History, endpoints: &[String]) -> Result<()> {
+fn check_exhausted(
+    history: &History,
+    endpoints: &[String],
+    credentials: &Credentials,
+) -> Result<()> {
     let mut charged = BTreeMap::<String, usize>::new();
     for take in &history.operations {
         let user = take.key.trim_start_matches("user/").to_owned();
@@ -187,14 +206,14 @@ fn check_exhausted(history: &History, endpoints: &[String]) -> Result<()> {
     let mut fallbacks = local_fallbacks(endpoints);
     add(
         &mut sum,
-        &allowed_for("user", &users, &endpoints[..1], LIMIT)?,
+        &allowed_for(credentials, "user", &users, &endpoints[..1], LIMIT)?,
     );
     ensure!(
         sum.iter().all(|it| *it >= LIMIT),
         "users were refused below their limit: {sum:?}"
     );
     for _ in 0..FALLBACK_ROUNDS {
-        let beyond = allowed_for("user", &users, endpoints, 1)?;
+        let beyond = allowed_for(credentials, "user", &users, endpoints, 1)?;
         if beyond.iter().all(|it| *it == 0) {
             return Ok(());
         }
@@ -206,7 +225,7 @@ fn check_exhausted(history: &History, endpoints: &[String]) -> Result<()> {
         println!("by local fallback, {excess}");
         std::thread::sleep(FALLBACK_PAUSE);
         fallbacks = local_fallbacks(endpoints);
-        allowed_for("user", &users, &endpoints[..1], LIMIT)?;
+        allowed_for(credentials, "user", &users, &endpoints[..1], LIMIT)?;
     }
     bail!("members still decide by local fallback after {FALLBACK_ROUNDS} rounds")
 }
@@ -215,8 +234,9 @@ fn check_exhausted(history: &History, endpoints: &[String]) -> Result<()> {
 fn local_fallbacks(endpoints: &[String]) -> Result<Vec<String>> {
     let sample = |endpoint: &String| {
         let (host, _) = endpoint.rsplit_once(':').context("no port")?;
-        let url = format!("{host}:{METRICS_PORT}/metrics");
-        let metrics = curl(&url, &[])?;
+        // The health port has no TLS.
+        let url = format!("{host}:{METRICS_PORT}/metrics").replace("https:", "http:");
+        let metrics = curl(&Credentials::default(), &url, &[])?;
         let mut lines = metrics.lines();
         let line = lines.find(|it| it.starts_with("quorate_rate_limiter_alone_total"));
         let line = line.with_context(|| format!("{url} lacks the local fallback counter"))?;

@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 use tokio::runtime::Runtime;
 
 use crate::lab_workload::LabWorkload;
-use crate::{RunningWorkload, Workload};
+use crate::{Credentials, RunningWorkload, Workload};
 
 const KAFKA_PORT: u16 = 9092;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -20,7 +20,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The IP address of each broker, by its pod's name.
 type Brokers = BTreeMap<String, String>;
 
-/// The workload's settings.
+/// The workload's settings. Its credentials are those of the brokers.
 pub struct PipelineWorkload {
     /// The pause between a client's records.
     pub pause: Duration,
@@ -34,14 +34,19 @@ impl PipelineWorkload {
 }
 
 impl Workload for PipelineWorkload {
-    fn start(self, _: Vec<String>, runtime: &Runtime) -> Result<Box<dyn RunningWorkload>> {
+    fn start_as(
+        self,
+        _: Vec<String>,
+        credentials: &Credentials,
+        runtime: &Runtime,
+    ) -> Result<Box<dyn RunningWorkload>> {
         let options = quorate_lab_plan::Workload::new(WorkloadName::Pipeline);
         let mut workload = LabWorkload::new("StreamProcessor", options, 2, self.pause);
         let brokers = (self.brokers)()?
             .into_keys()
             .map(|pod| format!("{pod}:{KAFKA_PORT}"));
         workload.dialer = Some(Arc::new(self));
-        workload.start(brokers.collect(), runtime)
+        workload.start_as(brokers.collect(), credentials, runtime)
     }
 }
 
