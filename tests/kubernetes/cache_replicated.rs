@@ -20,12 +20,15 @@ fn one_address_serves_a_cache_through_conversion_and_failovers() -> Result<()> {
         kind: "cache",
         name: "demo",
     };
-    let demo = demo.create_from_example("examples/cache.yaml", json!({ "memory": "64Mi" }))?;
+    let demo = demo.create_from_example(
+        "examples/cache.yaml",
+        json!({ "memory": "64Mi", "persistence": { "enabled": false } }),
+    )?;
     expect_increment(&demo, 1)?;
     stage("it gets persistence and replicas", || {
         demo.patch(&json!({
             "mode": "Replicated", "replicas": 2, "replication": { "acknowledge": "Replica" },
-            "persistence": { "appendFsync": "Always" },
+            "persistence": { "enabled": true, "appendFsync": "Always" },
         }))?;
         demo.served_by(3)?;
         wait("the staging pod and its claim are gone", || {
@@ -81,5 +84,5 @@ fn expect_increment(demo: &Resource, value: u32) -> Result<()> {
 fn expect_reply(demo: &Resource, pod: &str, command: &str, expected: &str) -> Result<()> {
     let arguments = format!("-h demo-che-client.{NAMESPACE}.svc.cluster.local {command}");
     let arguments = Vec::from_iter(arguments.split(' '));
-    expect_redis_reply(&demo.cluster, pod, &arguments, expected)
+    expect_redis_reply(demo, pod, &arguments, expected)
 }

@@ -48,7 +48,12 @@ pub fn rotate_ca_under_load(cluster: &Cluster) -> Result<()> {
         pause: Duration::from_millis(40),
         ..ClientOptions::default()
     };
-    let load = Load::start("secure", secure.endpoints()?, options)?;
+    let load = Load::start_as(
+        "secure",
+        secure.endpoints()?,
+        &secure.credentials()?,
+        options,
+    )?;
     let before = secure.members()?;
     secure.measure_fault(&load, "certificates and their authority replaced", || {
         for secret in [

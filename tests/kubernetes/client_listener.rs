@@ -28,6 +28,8 @@ pub fn check(cluster: &Cluster) -> Result<()> {
             "members": 1,
             "resources": { "requests": { "cpu": "10m" } },
             "auth": { "secretName": "store" },
+            // With TLS, the certificate limits the names.
+            "tls": { "clients": "Plaintext" },
             "allowedHosts": ["store.example"],
             "tracing": { "endpoint": format!("http://{COLLECTOR}"), "headersSecretName": "store" },
         },

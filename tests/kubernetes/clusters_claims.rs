@@ -12,7 +12,6 @@ use crate::cluster::{Cluster, RunningCluster, lock_machine, wait};
 use crate::commit_log::{self, consume_from_pod, produce_from_pod};
 use crate::install::{install_crds, install_operator_chart};
 use crate::misconfiguration::check_mistakes_are_reported;
-use crate::raft_fixture::curl;
 use crate::resource::Resource;
 
 #[test]
@@ -85,12 +84,15 @@ fn a_raft_cluster_serves_its_keys_again(cluster: &Cluster) -> Result<()> {
     let first_uid = demo.resource()?["metadata"]["uid"].take();
     let key = || Ok::<_, anyhow::Error>(format!("{}/kv/greeting", demo.served_by(3)?[0]));
     for (value, is_annotated) in [("hello", false), ("again", true)] {
-        curl(&["--fail", "--retry", "5", "-XPUT", "--data", value, &key()?])?;
+        demo.curl(
+            &key()?,
+            &["--fail", "--retry", "5", "-XPUT", "--data", value],
+        )?;
         recreate(&demo)?;
         if !is_annotated {
             adopt(&demo)?;
         }
-        let read = curl(&["--fail", "--retry", "5", &key()?])?;
+        let read = demo.curl(&key()?, &["--fail", "--retry", "5"])?;
         ensure!(read == value, "{read}");
         ensure!(demo.resource()?["status"]["adoptedClusterId"] == first_uid);
     }
@@ -100,10 +102,10 @@ fn a_raft_cluster_serves_its_keys_again(cluster: &Cluster) -> Result<()> {
 fn a_commit_log_serves_its_records_again(cluster: &Cluster) -> Result<()> {
     let demo = demo(cluster, commit_log::NAMESPACE, "commitlog")?;
     let demo = demo.create_from_example("examples/commit-log.yaml", json!({ "brokers": 3 }))?;
-    produce_from_pod(&demo.cluster)?;
+    produce_from_pod(&demo)?;
     recreate(&demo)?;
     adopt(&demo)?;
-    consume_from_pod(&demo.cluster)?;
+    consume_from_pod(&demo)?;
     demo.delete()
 }
 

@@ -13,6 +13,7 @@ use quorate_testkit::condition;
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, RunningCluster, lock_machine, skipped, wait};
+use crate::credentials::insecure;
 use crate::install::{SYSTEM, install_crds, install_operator_chart};
 use crate::pods::process;
 use crate::resource::Resource;
@@ -60,8 +61,8 @@ fn resource(cluster: &Cluster, kind: &'static str, name: &'static str) -> Resour
 }
 
 fn every_kind_answers_on_loopback(cluster: &Cluster) -> Result<()> {
-    let raft =
-        resource(cluster, "raftcluster", "demo").create_from_example(RAFT_EXAMPLE, json!({}))?;
+    let raft = resource(cluster, "raftcluster", "demo")
+        .create_from_example(RAFT_EXAMPLE, insecure(json!({})))?;
     forwards(cluster, "service/demo-rcl-client", 7070, HTTP)?;
     forwards(cluster, "demo-rcl-0", 7073, HTTP)?;
     let admin = PortForward::start(cluster, "demo-rcl-0", 7072)?.exchange(HTTP);
@@ -77,13 +78,13 @@ fn every_kind_answers_on_loopback(cluster: &Cluster) -> Result<()> {
     raft.delete()?;
 
     let limiter = resource(cluster, "ratelimiter", "demo");
-    let limiter = limiter.create_from_example("examples/rate-limiter.yaml", json!({}))?;
+    let limiter = limiter.create_from_example("examples/rate-limiter.yaml", insecure(json!({})))?;
     for (port, exchange) in [(8081, HTTP), (6379, REDIS), (7073, HTTP)] {
         forwards(cluster, "demo-rlm-0", port, exchange)?;
     }
     limiter.delete()?;
 
-    let spec = json!({ "mode": "Cluster", "replicas": 2, "memory": "64Mi" });
+    let spec = insecure(json!({ "mode": "Cluster", "replicas": 2, "memory": "64Mi" }));
     let cache =
         resource(cluster, "cache", "demo").create_from_example("examples/cache.yaml", spec)?;
     let client_info = (&b"CLIENT INFO\r\n"[..], "laddr=127.0.0.1:6379");
@@ -94,7 +95,10 @@ fn every_kind_answers_on_loopback(cluster: &Cluster) -> Result<()> {
     cache.delete()?;
 
     let log = resource(cluster, "commitlog", "demo");
-    let log = log.create_from_example("examples/commit-log.yaml", json!({ "brokers": 3 }))?;
+    let log = log.create_from_example(
+        "examples/commit-log.yaml",
+        insecure(json!({ "brokers": 3 })),
+    )?;
     for port in [7070, 7073] {
         forwards(cluster, "demo-clg-0", port, HTTP)?;
     }
@@ -139,7 +143,7 @@ fn a_node_without_a_zone_ends_the_wait(resource: &Resource) -> Result<()> {
 
 fn restarts_refuse_no_connection(cluster: &Cluster) -> Result<()> {
     // The test reaches the Service proxy only through a node port.
-    let spec = json!({ "service": { "type": "NodePort" } });
+    let spec = insecure(json!({ "service": { "type": "NodePort" } }));
     let raft =
         resource(cluster, "raftcluster", "restarts").create_from_example(RAFT_EXAMPLE, spec)?;
     let service = cluster.get(&["service", "restarts-rcl-client"])?;

@@ -3,12 +3,13 @@
 
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use quorate_testkit::commit_log::Numbers;
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, NAMESERVER, load_image, wait};
 use crate::commit_log_listener::check_node_ports;
+use crate::credentials::CA_FILE;
 use crate::install::delete_with_data;
 use crate::kind_fixture::{IdleFixture, KindFixture, KindHooks};
 use crate::node_faults::FaultTarget;
@@ -29,10 +30,10 @@ pub fn create(cluster: &Cluster) -> Result<IdleFixture> {
     };
     let spec = json!({
         "brokers": 3, "storage": { "retention": { "whenDeleted": "Delete" } },
-        "listeners": { "external": { "type": "NodePort", "allowUnauthenticated": true } },
+        "listeners": { "external": { "type": "NodePort" } },
     });
     let demo = demo.create_from_example("examples/commit-log.yaml", spec)?;
-    produce_from_pod(&demo.cluster)?;
+    produce_from_pod(&demo)?;
     let hooks = KindHooks {
         program: Some("quorate-commit-log"),
         sizes: [(4, 4), (3, 3)],
@@ -48,7 +49,8 @@ pub fn create(cluster: &Cluster) -> Result<IdleFixture> {
     Ok(IdleFixture::new(demo, hooks, numbers))
 }
 
-pub fn produce_from_pod(cluster: &Cluster) -> Result<()> {
+pub fn produce_from_pod(demo: &Resource) -> Result<()> {
+    let cluster = &demo.cluster;
     // The image has kcat as the member binary.
     load_image(&[
         "--tag",
@@ -61,7 +63,7 @@ pub fn produce_from_pod(cluster: &Cluster) -> Result<()> {
         "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": "greeting" }, "data": { "line": "hello\n" },
     });
     cluster.apply(&greeting)?;
-    cluster.apply(&kcat("writer", &["-P", "-l", "/greeting/line"]))?;
+    cluster.apply(&kcat(demo, "writer", "-P -l /greeting/line")?)?;
     wait("a pod writes", || {
         let phase = &cluster.get(&["pod", "writer"])?["status"]["phase"];
         Ok((phase == "Succeeded").then_some(()))
@@ -74,33 +76,39 @@ fn delete_broker(demo: &KindFixture) -> Result<()> {
         demo.resource.replace(BROKER)?;
         demo.resource.wait_ready()
     })?;
-    check_node_ports(&demo.resource, "", "outside")?;
-    consume_from_pod(&demo.resource.cluster)
+    check_node_ports(&demo.resource, "outside")?;
+    consume_from_pod(&demo.resource)
 }
 
-pub fn consume_from_pod(cluster: &Cluster) -> Result<()> {
-    cluster.apply(&kcat("reader", &["-C", "-e", "-q"]))?;
+pub fn consume_from_pod(demo: &Resource) -> Result<()> {
+    let cluster = &demo.cluster;
+    cluster.apply(&kcat(demo, "reader", "-C -e -q")?)?;
     wait("another pod reads", || {
         Ok((cluster.kubectl(&["logs", "reader"])? == "hello\n").then_some(()))
     })
 }
 
-/// A pod that runs kcat once on a topic.
-fn kcat(name: &str, arguments: &[&str]) -> Value {
-    let service = format!("demo-clg-client.{NAMESPACE}.svc.cluster.local:9092");
-    let command = ["quorate-commit-log", "-b", &service, "-t", "greetings"];
-    json!({
-        "apiVersion": "v1", "kind": "Pod", "metadata": { "name": name },
-        "spec": {
-            "restartPolicy": "OnFailure",
-            "securityContext": { "runAsNonRoot": true, "seccompProfile": { "type": "RuntimeDefault" } },
-            "containers": [{
-                "name": "kcat", "image": IMAGE, "imagePullPolicy": "Never",
-                "command": ([&command[..], arguments].concat()),
-                "volumeMounts": [{ "name": "greeting", "mountPath": "/greeting" }],
-                "securityContext": { "allowPrivilegeEscalation": false, "capabilities": { "drop": ["ALL"] } },
-            }],
-            "volumes": [{ "name": "greeting", "configMap": { "name": "greeting" } }],
-        },
-    })
+/// A pod that runs kcat once on a topic, as the binding's user.
+fn kcat(demo: &Resource, name: &str, arguments: &str) -> Result<Value> {
+    let command = format!(
+        "quorate-commit-log -b $(SERVERS) -X security.protocol=$(PROTOCOL) -X ssl.ca.location={CA_FILE} \
+         -X sasl.mechanism=$(MECHANISM) -X sasl.username=$(USER) -X sasl.password=$(PASSWORD) \
+         -t greetings {arguments}"
+    );
+    let variables = [
+        ("SERVERS", "bootstrap-servers"),
+        ("PROTOCOL", "security-protocol"),
+        ("MECHANISM", "sasl-mechanism"),
+        ("USER", "username"),
+        ("PASSWORD", "password"),
+    ];
+    let mut pod = demo.client_pod(name, IMAGE, &Vec::from_iter(command.split(' ')), &variables)?;
+    let spec = &mut pod["spec"];
+    spec["restartPolicy"] = json!("OnFailure");
+    let volumes = spec["volumes"].as_array_mut().context("no volumes")?;
+    volumes.push(json!({ "name": "greeting", "configMap": { "name": "greeting" } }));
+    let mounts = spec["containers"][0]["volumeMounts"].as_array_mut();
+    let mounts = mounts.context("no mounts")?;
+    mounts.push(json!({ "name": "greeting", "mountPath": "/greeting" }));
+    Ok(pod)
 }

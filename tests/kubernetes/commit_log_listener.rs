@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use quorate_testkit::condition;
+use quorate_testkit::{Credentials, condition};
 use serde_json::{Value, json};
 
 use crate::cluster::{RunningCluster, lock_machine, run, wait};
@@ -12,7 +12,6 @@ use crate::install::{install_crds, install_operator_chart};
 use crate::resource::Resource;
 use crate::stages::stage;
 
-const LOGIN: &str = "-X security.protocol=sasl_plaintext -X sasl.mechanism=SCRAM-SHA-512 -X sasl.username=admin -X sasl.password=secret";
 /// The default of `topics.partitions`, so that each broker leads one.
 const PARTITIONS: usize = 4;
 
@@ -28,21 +27,15 @@ fn outside_clients_follow_a_commit_log() -> Result<()> {
         kind: "commitlog",
         name: "demo",
     };
-    demo.cluster.kubectl(&[
-        "create",
-        "secret",
-        "generic",
-        "users",
-        "--from-literal=admin=secret",
-    ])?;
-    let spec = json!({
-        "brokers": 3, "auth": { "usersSecretName": "users", "superUsers": ["User:admin"] },
-        "listeners": { "external": { "type": "NodePort" } },
-    });
+    let spec = json!({ "brokers": 3, "listeners": { "external": { "type": "NodePort" } } });
     let demo = demo.create_from_example("examples/commit-log.yaml", spec)?;
-    check_node_ports(&demo, LOGIN, "first")?;
+    check_node_ports(&demo, "first")?;
+    let anonymous = Credentials {
+        password: None,
+        ..demo.credentials()?
+    };
     ensure!(
-        kcat(&demo, "-L -m 2").is_err(),
+        kcat_as(&demo, &anonymous, "-L -m 2").is_err(),
         "a client without a password was served"
     );
     stage("a broker moves to another node", || move_broker(&demo))?;
@@ -60,7 +53,7 @@ fn move_broker(demo: &Resource) -> Result<()> {
     demo.cluster.kubectl(&["cordon", node])?;
     demo.replace("demo-clg-0")?;
     demo.cluster.wait_pod("demo-clg-0", "True")?;
-    check_node_ports(demo, LOGIN, "moved")?;
+    check_node_ports(demo, "moved")?;
     demo.cluster.kubectl(&["uncordon", node])?;
     // The operator now moves a broker, which would change an address during a later check.
     wait("the brokers are spread again", || {
@@ -96,7 +89,7 @@ fn scale_out_behind_load_balancers(demo: &Resource) -> Result<()> {
         Ok(Some(()))
     })?;
     let addresses = (0..3).map(assign).collect::<Result<_>>()?;
-    check_clients(demo, &addresses, LOGIN, "balanced")?;
+    check_clients(demo, &addresses, "balanced")?;
     ensure!(
         demo.members()?.len() == 3,
         "a broker started without an address"
@@ -104,11 +97,11 @@ fn scale_out_behind_load_balancers(demo: &Resource) -> Result<()> {
     // There is no fourth node whose address could stand in for a load balancer.
     demo.patch(&json!({ "listeners": { "external": { "type": "NodePort" } } }))?;
     demo.served_by(4)?;
-    check_node_ports(demo, LOGIN, "scaled")
+    check_node_ports(demo, "scaled")
 }
 
 /// Checks that clients reach each broker at its node's address and its Service's node port.
-pub fn check_node_ports(demo: &Resource, login: &str, topic: &str) -> Result<()> {
+pub fn check_node_ports(demo: &Resource, topic: &str) -> Result<()> {
     let addresses = demo.members()?.into_keys().map(|name| {
         let (pod, service) = (
             demo.cluster.get(&["pod", &name])?,
@@ -120,18 +113,13 @@ pub fn check_node_ports(demo: &Resource, login: &str, topic: &str) -> Result<()>
             service["spec"]["ports"][0]["nodePort"]
         ))
     });
-    check_clients(demo, &addresses.collect::<Result<_>>()?, login, topic)
+    check_clients(demo, &addresses.collect::<Result<_>>()?, topic)
 }
 
 /// Waits until exactly these addresses are advertised. Then writes to each partition of a new topic, and reads it in a group.
-fn check_clients(
-    demo: &Resource,
-    addresses: &BTreeSet<String>,
-    login: &str,
-    topic: &str,
-) -> Result<()> {
+fn check_clients(demo: &Resource, addresses: &BTreeSet<String>, topic: &str) -> Result<()> {
     wait("the external addresses are advertised", || {
-        let metadata: Value = serde_json::from_str(&kcat(demo, &format!("{login} -L -J"))?)?;
+        let metadata: Value = serde_json::from_str(&kcat(demo, "-L -J")?)?;
         let brokers = metadata["brokers"].as_array().into_iter().flatten();
         let found: BTreeSet<_> = brokers
             .filter_map(|one| Some(one["name"].as_str()?.to_owned()))
@@ -145,20 +133,24 @@ fn check_clients(
         kcat(
             demo,
             &format!(
-                "{login} -P -X enable.idempotence=true -t {topic} -p {partition} {}",
+                "-P -X enable.idempotence=true -t {topic} -p {partition} {}",
                 record.path().display()
             ),
         )?;
     }
     let read = kcat(
         demo,
-        &format!("{login} -G {topic} -X auto.offset.reset=earliest -e -q {topic}"),
+        &format!("-G {topic} -X auto.offset.reset=earliest -e -q {topic}"),
     )?;
     ensure!(read == "hello\n".repeat(PARTITIONS), "{read}");
     Ok(())
 }
 
 fn kcat(demo: &Resource, arguments: &str) -> Result<String> {
+    kcat_as(demo, &demo.credentials()?, arguments)
+}
+
+fn kcat_as(demo: &Resource, credentials: &Credentials, arguments: &str) -> Result<String> {
     let resource = demo.resource()?;
     let servers = resource["status"]["externalListener"]["bootstrapServers"]
         .as_str()
@@ -170,6 +162,7 @@ fn kcat(demo: &Resource, arguments: &str) -> Result<String> {
         "-b",
         servers.context("no bootstrap servers")?,
     ]);
+    command.args(credentials.kcat_arguments());
     command.args(arguments.split_whitespace());
     run(command)
 }

@@ -9,7 +9,6 @@ use serde_json::{Value, json};
 use crate::cluster::{Cluster, wait};
 use crate::install::delete_with_data;
 use crate::kind_fixture::{IdleFixture, KindHooks};
-use crate::raft_fixture::curl;
 use crate::resource::Resource;
 
 pub const NAMESPACE: &str = "geo-store";
@@ -26,7 +25,10 @@ pub fn create(cluster: &Cluster) -> Result<IdleFixture> {
         demo.create_from_example("examples/geo-store.yaml", json!({ "storage": retention }))?;
     for (url, by) in demo.served_by(3)?.iter().zip([5, 3, 7]) {
         let body = json!({ "by": by }).to_string();
-        curl(&["--data", &body, &format!("{url}/v1/keys/visits/increment")])?;
+        demo.curl(
+            &format!("{url}/v1/keys/visits/increment"),
+            &["--data", &body],
+        )?;
     }
     check_counter(&demo)?;
     add_and_remove_region(&demo)?;
@@ -70,7 +72,8 @@ fn add_and_remove_region(demo: &Resource) -> Result<()> {
 pub fn check_counter(demo: &Resource) -> Result<()> {
     wait("every region reads 15", || {
         for url in demo.served_by(3)? {
-            let item: Value = serde_json::from_str(&curl(&[&format!("{url}/v1/keys/visits")])?)?;
+            let item: Value =
+                serde_json::from_str(&demo.curl(&format!("{url}/v1/keys/visits"), &[])?)?;
             ensure!(item["value"] == 15, "{url}: {item}");
         }
         Ok(Some(()))

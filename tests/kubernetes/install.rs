@@ -18,8 +18,6 @@ pub const ARGO_INSTANCE: &str = "lab";
 
 const OPERATOR: &str = "quorate";
 const CRDS_CHART: &str = "quorate-crds";
-/// The 0.1.0 charts, which have two kinds.
-const OLDER: &str = "tests/kubernetes/older";
 
 /// The test tier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,22 +57,6 @@ pub fn wait_for_crds(cluster: &Cluster) -> Result<()> {
     wait("the CRDs are established", || {
         cluster.kubectl(&established).map(|_| Some(()))
     })
-}
-
-/// Installs the older charts and upgrades the CRDs, which is the documented first step of an upgrade.
-pub fn install_older_charts(cluster: &Cluster) -> Result<()> {
-    let older = |chart| path(&format!("{OLDER}/{chart}-0.1.0.tgz"));
-    let make = ["--create-namespace"];
-    helm(cluster, "install", CRDS_CHART, &older(CRDS_CHART), &make)?;
-    helm(
-        cluster,
-        "upgrade",
-        CRDS_CHART,
-        &current_chart(CRDS_CHART),
-        &[],
-    )?;
-    load_image(&[])?;
-    install(cluster, &older(OPERATOR), &[])
 }
 
 fn install(cluster: &Cluster, chart: &str, options: &[&str]) -> Result<()> {
@@ -137,7 +119,6 @@ pub fn upgrade_operator(cluster: &Cluster, image: &str) -> Result<()> {
         "image={image},log=info,podMonitor.enabled=true,dashboards=true,{}",
         integration_values()
     );
-    // Values that the older chart lacked get their defaults.
     let options = ["--reset-then-reuse-values", "--set", more];
     helm(
         cluster,

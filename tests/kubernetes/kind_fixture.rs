@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quorate_plan::INCARNATION;
-use quorate_testkit::{Load, Workload, condition};
+use quorate_testkit::{Credentials, Load, Workload, condition};
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, skipped, wait};
@@ -58,11 +58,27 @@ pub struct KindFixture {
 impl KindFixture {
     /// Starts clients on a resource that is Ready.
     pub fn start(resource: Resource, hooks: KindHooks, workload: impl Workload) -> Result<Self> {
+        let credentials = resource.credentials()?;
+        Self::start_as(resource, hooks, &credentials, workload)
+    }
+
+    /// Like [`Self::start`], for clients that log in to another resource.
+    pub fn start_as(
+        resource: Resource,
+        hooks: KindHooks,
+        credentials: &Credentials,
+        workload: impl Workload,
+    ) -> Result<Self> {
         let load = match skipped("clients that are sent on by pods' names") {
             true => None,
             false => {
                 let endpoints = resource.endpoints()?;
-                Some(Load::start_slow(resource.kind, endpoints, workload)?)
+                Some(Load::start_slow_as(
+                    resource.kind,
+                    endpoints,
+                    credentials,
+                    workload,
+                )?)
             }
         };
         Ok(Self {
@@ -72,7 +88,7 @@ impl KindFixture {
         })
     }
 
-    /// A missing image stops the upgrade at one pod. A valid upgrade then restarts every member under load.
+    /// A missing image is rolled back after one pod. A valid upgrade then restarts every member under load.
     pub fn upgrade_after_missing_image(&self) -> Result<()> {
         let (resource, kind) = (&self.resource, self.resource.kind);
         let old = resource.members()?;
@@ -83,14 +99,20 @@ impl KindFixture {
         };
         let mut inject = || {
             resource.patch(&json!({ "image": "quorate.local/missing:1" }))?;
-            wait(&format!("{kind}: the upgrade has stopped"), || {
+            wait(&format!("{kind}: the upgrade is rolled back"), || {
                 let now = resource.resource()?;
                 let degraded = condition(&now, "Degraded");
                 ensure!(
-                    matches!(degraded, Some(("True", "UpgradeStopped", _))),
+                    matches!(degraded, Some(("True", "RolledBack", _))),
                     "{degraded:?}"
                 );
                 Ok(Some(()))
+            })?;
+            wait(&format!("{kind}: every pod has its image back"), || {
+                let pods = resource.members()?;
+                let is_back =
+                    |it: &Member| pods.get(&it.pod).is_some_and(|now| now.image == it.image);
+                Ok(old.values().all(is_back).then_some(()))
             })?;
             let spared = left()?;
             ensure!(spared + 1 == old.len(), "{spared} pods were spared");

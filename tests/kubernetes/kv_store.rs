@@ -5,16 +5,17 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quorate_testkit::kv_store::{KvWorkload, Migration, check_with_boto3};
+use quorate_testkit::kv_store::{KvWorkload, Migration, check_with_boto3_through};
 use serde_json::json;
 
 use crate::cluster::{Cluster, lock_machine, run, skipped, wait};
 use crate::command_table;
+use crate::credentials::insecure;
 use crate::install::{delete_with_data, start_cluster};
 use crate::kind_fixture::{IdleFixture, KindFixture, KindHooks};
 use crate::node_faults::FaultTarget;
 use crate::pods::process;
-use crate::raft_fixture::{curl, put_with_retries};
+use crate::raft_fixture::put_with_retries;
 use crate::resource::Resource;
 use crate::service_load::fails_no_request;
 
@@ -50,14 +51,19 @@ pub fn create(cluster: &Cluster) -> Result<IdleFixture> {
     });
     let demo = demo.create_from_example("examples/kv-store.yaml", spec)?;
     let url = demo.served_by(3)?.remove(0);
+    let credentials = demo.credentials()?;
     let put_strong = |key: &str, value: &str| {
-        put_with_retries(&["--data", value, &format!("{url}/kv/{key}")], "204")
+        put_with_retries(
+            &credentials,
+            &format!("{url}/kv/{key}"),
+            &["--data", value],
+            "204",
+        )
     };
     put_strong(ACCOUNT, "100")?;
-    put(&url, THEME, "light", "204")?;
+    put(&demo, &url, THEME, "light", "204")?;
     put_strong(FILLER_KEYS, &filler())?;
-    let endpoint = demo.resource()?["status"]["endpoints"]["dynamodb"][0].take();
-    check_with_boto3(endpoint.as_str().context("no DynamoDB endpoint")?)?;
+    check_with_boto3_through(demo.cluster.quorate(&["connect", "kvstore/demo"]))?;
     wait("the range splits", || {
         Ok((demo.resource()?["status"]["ranges"].as_u64() > Some(1)).then_some(()))
     })?;
@@ -86,6 +92,7 @@ fn a_kv_store_survives_an_upgrade_scaling_and_a_partition() -> Result<()> {
     fails_no_request(
         fixture.cluster(),
         "demo-kvs-client",
+        &fixture.resource.credentials()?,
         SERVICE_CLIENTS,
         || {
             fixture.upgrade_after_missing_image()?;
@@ -107,7 +114,7 @@ fn a_dynamodb_application_moves_to_a_kv_store() -> Result<()> {
         kind: "kvstore",
         name: "demo",
     };
-    let mut spec = Migration::spec();
+    let mut spec = insecure(Migration::spec());
     spec["resources"] = json!({ "requests": { "cpu": "10m", "memory": "128Mi" } });
     spec["storage"] = json!({ "retention": { "whenDeleted": "Delete" } });
     let demo = demo.create_from_example("examples/kv-store.yaml", spec)?;
@@ -158,13 +165,13 @@ fn write_to_cut_off_member(demo: &Resource) -> Result<()> {
         })
     };
     change_routes("add")?;
-    put(&urls[0], THEME, "dark", "204")?;
+    put(demo, &urls[0], THEME, "dark", "204")?;
     // Until the member notices the partition, the outcome of a strong write is unknown.
     wait("strong writes are refused", || {
-        put(&urls[0], "other", "", "503").map(Some)
+        put(demo, &urls[0], "other", "", "503").map(Some)
     })?;
     wait("the majority writes", || {
-        put(&urls[1], ACCOUNT, "200", "204").map(Some)
+        put(demo, &urls[1], ACCOUNT, "200", "204").map(Some)
     })?;
     change_routes("delete")
 }
@@ -174,16 +181,12 @@ fn filler() -> String {
 }
 
 /// The response's status must be `expected`.
-fn put(url: &str, key: &str, value: &str, expected: &str) -> Result<()> {
+fn put(demo: &Resource, url: &str, key: &str, value: &str, expected: &str) -> Result<()> {
     let url = format!("{url}/kv/{key}");
-    let response = curl(&[
-        "-XPUT",
-        "--write-out",
-        "%{http_code}",
-        "--data",
-        value,
+    let response = demo.curl(
         &url,
-    ])?;
+        &["-XPUT", "--write-out", "%{http_code}", "--data", value],
+    )?;
     ensure!(response.ends_with(expected), "PUT {url}: {response}");
     Ok(())
 }
@@ -191,7 +194,7 @@ fn put(url: &str, key: &str, value: &str, expected: &str) -> Result<()> {
 fn wait_for_value(demo: &Resource, key: &str, expected: &str) -> Result<()> {
     wait(&format!("every member reads {key}"), || {
         for url in demo.served_by(3)? {
-            let value = curl(&[&format!("{url}/kv/{key}")])?;
+            let value = demo.curl(&format!("{url}/kv/{key}"), &[])?;
             ensure!(value == expected, "{url}: {value:.200}");
         }
         Ok(Some(()))

@@ -89,7 +89,12 @@ pub fn check_killed_run(cluster: &Cluster) -> Result<()> {
 
 fn wait_until_empty(cluster: &Cluster) -> Result<()> {
     wait("the lab's objects are deleted", || {
-        let left = cluster.kubectl(&["get", "podchaos,raftclusters,pods,pvc", "-o", "name"])?;
+        let left = cluster.kubectl(&[
+            "get",
+            "podchaos,raftclusters,pods,pvc,secrets",
+            "-o",
+            "name",
+        ])?;
         ensure!(left.trim().is_empty(), "{left}");
         Ok(Some(()))
     })

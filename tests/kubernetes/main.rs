@@ -27,6 +27,7 @@ mod commit_log_listener;
 mod contract;
 mod contract_table;
 mod crashes;
+mod credentials;
 mod dead_members;
 mod deleting_edits;
 mod diagnostics;
@@ -62,6 +63,7 @@ mod rate_limiter;
 mod recovery;
 mod releases;
 mod resource;
+mod scenarios;
 #[path = "../processes/selection.rs"]
 mod selection;
 mod service_load;

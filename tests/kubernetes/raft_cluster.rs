@@ -1,15 +1,17 @@
 //! RaftCluster scenarios on Kubernetes under continuous load: scaling, upgrades, volumes, drift and operator failures.
 
 use std::collections::BTreeMap;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use quorate_testkit::{Load, signal};
+use quorate_testkit::{Credentials, Load, signal};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::certificates::rotate_ca_under_load;
 use crate::cluster::{Cluster, load_image, skipped, wait};
+use crate::credentials::CA_FILE;
 use crate::drain::wait_until_spread;
 use crate::drift::check_drift_is_reverted;
 use crate::install::{Tier, path};
@@ -18,7 +20,7 @@ use crate::monitoring::wait_for_prometheus_rule;
 use crate::node_faults::{FaultTarget, Inject};
 use crate::pods::Member;
 use crate::raft_fixture::{
-    RaftFixture, curl, kill_operators, leading_operator, lease_holder, metrics, process_of,
+    RaftFixture, kill_operators, leading_operator, lease_holder, metrics, process_of,
 };
 use crate::stages::{in_parallel, stage};
 use crate::upgrades::run_upgrades;
@@ -39,6 +41,7 @@ impl RaftCluster {
     pub fn start(cluster: &Cluster) -> Result<Self> {
         let demo = RaftFixture::new(cluster.create_namespace(NAMESPACE)?, "demo");
         the_example_serves(&demo)?;
+        strangers_are_refused(&demo)?;
         a_pod_reads_by_dns_name(&demo)?;
         let load = demo.load()?;
         Ok(Self { demo, load })
@@ -171,17 +174,40 @@ fn the_example_serves(demo: &RaftFixture) -> Result<()> {
     ensure!(endpoints.len() == 3, "{endpoints:?}");
     let keys = |endpoint: &str| format!("{endpoint}/kv/bulk-[1-{KEYS}]");
     let codes = ["-o", "/dev/null", "-w", "%{http_code}\n"];
-    let written = curl(
-        &[
-            &codes[..],
-            &["-X", "PUT", "-d", "value", &keys(&endpoints[0])],
-        ]
-        .concat(),
+    let written = demo.curl(
+        &keys(&endpoints[0]),
+        &[&codes[..], &["-X", "PUT", "-d", "value"]].concat(),
     )?;
     ensure!(written.matches("201").count() == KEYS, "{written}");
     for endpoint in &endpoints {
-        let read = curl(&[&codes[..], &[&keys(endpoint)]].concat())?;
+        let read = demo.curl(&keys(endpoint), &codes)?;
         ensure!(read.matches("200").count() == KEYS, "{endpoint}: {read}");
+    }
+    Ok(())
+}
+
+/// The example has no security field, so this checks the defaults.
+fn strangers_are_refused(demo: &RaftFixture) -> Result<()> {
+    let status = |mut curl: Command| {
+        curl.args(["--max-time", "60", "-o", "/dev/null", "-w", "%{http_code}"]);
+        anyhow::Ok(String::from_utf8(curl.output()?.stdout)?)
+    };
+    let credentials = demo.credentials()?;
+    let anonymous = Credentials {
+        password: None,
+        ..credentials.clone()
+    };
+    let endpoint = demo.endpoints()?.remove(0);
+    let key = format!("{endpoint}/kv/bulk-1");
+    ensure!(status(credentials.curl(&key))? == "200");
+    ensure!(status(anonymous.curl(&key))? == "401");
+    let plaintext = status(credentials.curl(&key.replace("https:", "http:")))?;
+    ensure!(plaintext.starts_with(['0', '4']), "plaintext: {plaintext}");
+    // The password does not open the admin port.
+    let admin = format!("{}/admin/members", endpoint.replace(":7070", ":7072"));
+    for url in [admin.replace("https:", "http:"), admin] {
+        let code = status(credentials.curl(&url))?;
+        ensure!(["000", "400", "403"].contains(&&*code), "{url}: {code}");
     }
     Ok(())
 }
@@ -191,21 +217,17 @@ fn a_pod_reads_by_dns_name(demo: &RaftFixture) -> Result<()> {
     let image = "quorate.local/curl:1";
     let curl = "quorate-raft-cluster=/usr/bin/curl";
     load_image(&["--tag", image, "--alone", "--bin", curl])?;
-    let name = format!("{}-rcl-client.{NAMESPACE}", demo.name);
-    let url = format!("http://{name}.svc.cluster.local:7070/kv/bulk-1");
-    let etcd = format!("http://{name}.svc.cluster.local:2379/version");
-    let pod = json!({
-        "apiVersion": "v1", "kind": "Pod", "metadata": { "name": "reader" },
-        "spec": {
-            "restartPolicy": "Never",
-            "securityContext": { "runAsNonRoot": true, "seccompProfile": { "type": "RuntimeDefault" } },
-            "containers": [{
-                "name": "curl", "image": image, "imagePullPolicy": "Never",
-                "command": ["quorate-raft-cluster", "-sS", "--max-time", "10", url, etcd],
-                "securityContext": { "allowPrivilegeEscalation": false, "capabilities": { "drop": ["ALL"] } },
-            }],
-        },
-    });
+    let command = format!(
+        "quorate-raft-cluster -sS --max-time 10 --cacert {CA_FILE} --oauth2-bearer $(PASSWORD) \
+         $(URL)/kv/bulk-1 https://$(HOST):2379/version"
+    );
+    let variables = [
+        ("PASSWORD", "password"),
+        ("URL", "http-uri"),
+        ("HOST", "host"),
+    ];
+    let command = Vec::from_iter(command.split(' '));
+    let pod = demo.client_pod("reader", image, &command, &variables)?;
     demo.cluster.apply(&pod)?;
     wait("a pod reads by DNS name", || {
         let logs = demo.cluster.kubectl(&["logs", "reader"])?;

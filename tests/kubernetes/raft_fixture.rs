@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use quorate_testkit::raft_cluster::ClientOptions;
-use quorate_testkit::{Load, condition, is_soak, signal};
+use quorate_testkit::{Credentials, Load, condition, is_soak, signal};
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -62,10 +62,11 @@ impl RaftFixture {
             pause: Duration::from_millis(if is_soak() { 20 } else { 300 }),
             ..ClientOptions::default()
         };
+        let credentials = &self.credentials()?;
         if is_soak() {
-            Load::start(self.name, self.endpoints()?, options)
+            Load::start_as(self.name, self.endpoints()?, credentials, options)
         } else {
-            Load::start_slow(self.name, self.endpoints()?, options)
+            Load::start_slow_as(self.name, self.endpoints()?, credentials, options)
         }
     }
 
@@ -167,20 +168,29 @@ pub fn wait_exited(pid: i32) -> Result<()> {
 
 /// Sends idempotent PUT requests with curl, which must all get the status `expected`. They are
 /// repeated only after a 503 or 504, which an election causes.
-pub fn put_with_retries(arguments: &[&str], expected: &str) -> Result<()> {
+pub fn put_with_retries(
+    credentials: &Credentials,
+    url: &str,
+    arguments: &[&str],
+    expected: &str,
+) -> Result<()> {
     let options = ["-XPUT", "-o", "/dev/null", "-w", "%{http_code}\n"];
     for _ in 0..PUT_ATTEMPTS {
-        let codes = curl(&[&options[..], arguments].concat())?;
+        let mut curl = credentials.curl(url);
+        curl.args(["--max-time", "60"])
+            .args(options)
+            .args(arguments);
+        let codes = run(curl)?;
         let failed = Vec::from_iter(codes.lines().filter(|code| *code != expected));
         if failed.is_empty() {
             return Ok(());
         }
         let is_transient = failed.iter().all(|code| matches!(*code, "503" | "504"));
-        ensure!(is_transient, "PUT {arguments:?}: {failed:?}");
+        ensure!(is_transient, "PUT {url}: {failed:?}");
         println!("repeating a PUT after {failed:?}");
         std::thread::sleep(PUT_RETRY_INTERVAL);
     }
-    bail!("PUT {arguments:?}: unavailable in {PUT_ATTEMPTS} attempts")
+    bail!("PUT {url}: unavailable in {PUT_ATTEMPTS} attempts")
 }
 
 /// Runs curl, which must succeed, and returns its output.

@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
 use quorate_kind_clients::rate_limiter::{Envoy, ModelService};
-use quorate_testkit::rate_limiter::{RateLimitWorkload, envoy, owners, spec};
+use quorate_testkit::Credentials;
+use quorate_testkit::rate_limiter::{RateLimitWorkload, envoy, owners_as, spec};
 use serde_json::json;
 
 use crate::cache::{NAMESPACE, redis_reply};
 use crate::cluster::{Cluster, run, skipped, wait};
 use crate::kind_fixture::{IdleFixture, KindFixture, KindHooks};
-use crate::raft_fixture::{curl, put_with_retries};
+use crate::raft_fixture::put_with_retries;
 use crate::resource::Resource;
 use crate::stages::in_parallel;
 
@@ -29,7 +30,7 @@ pub fn create(cluster: &Cluster) -> Result<IdleFixture> {
         name: "demo",
     };
     let demo = demo.create_from_example(EXAMPLE, spec())?;
-    throttle_from_pod(&demo.cluster)?;
+    throttle_from_pod(&demo)?;
     let hooks = KindHooks {
         program: Some("quorate-rate-limiter"),
         // The sixth member is a non-voter.
@@ -44,7 +45,7 @@ pub fn create(cluster: &Cluster) -> Result<IdleFixture> {
                 ("backpressure", Box::new(|| check_backpressure(cluster))),
             ])
         },
-        delete: Resource::delete,
+        delete: Resource::delete_and_release_claims,
     };
     let workload = RateLimitWorkload {
         // The clients share two cores with the cluster.
@@ -56,12 +57,12 @@ pub fn create(cluster: &Cluster) -> Result<IdleFixture> {
 
 /// Takes a limit of one through the Service. When the owner is 100 ms late, a member refuses,
 /// because its share is zero. The owner may still count that request, so each attempt has its key.
-fn throttle_from_pod(cluster: &Cluster) -> Result<()> {
+fn throttle_from_pod(demo: &Resource) -> Result<()> {
     let host = format!("demo-rlm-client.{NAMESPACE}.svc.cluster.local");
     for attempt in 0..THROTTLE_ATTEMPTS {
         let name = format!("asker-{attempt}");
         let throttle = ["-h", &host, "cl.throttle", &name, "0", "1", "3600"];
-        let reply = redis_reply(cluster, &name, &throttle, |it| it.lines().count() >= 5)?;
+        let reply = redis_reply(demo, &name, &throttle, |it| it.lines().count() >= 5)?;
         if reply.ends_with("0\n1\n0\n-1\n3600\n") {
             return Ok(());
         }
@@ -78,7 +79,7 @@ pub fn check_no_counter_in_doubt(demo: &KindFixture) -> Result<()> {
     }
     wait("nothing that was counted is lost", || {
         for endpoint in demo.resource.served_by(3)? {
-            let owners = owners("user", &endpoint)?;
+            let owners = owners_as(&demo.resource.credentials()?, "user", &endpoint)?;
             ensure!(owners.iter().all(|it| !it.is_in_doubt), "{owners:?}");
         }
         Ok(Some(()))
@@ -95,7 +96,7 @@ fn check_standalone(cluster: &Cluster) -> Result<()> {
     let alone = alone.create_from_example(EXAMPLE, json!({}))?;
     let url = alone.served_by(1)?.remove(0);
     let request = r#"{"descriptor": {"remote_address": "192.0.2.1"}}"#;
-    let response = curl(&["--data", request, &format!("{url}/api/v1/check")])?;
+    let response = alone.curl(&format!("{url}/api/v1/check"), &["--data", request])?;
     ensure!(response.contains(r#""allowed":true"#), "{response}");
     ensure!(
         alone.scale(2).is_err(),
@@ -104,7 +105,7 @@ fn check_standalone(cluster: &Cluster) -> Result<()> {
     alone.patch(&json!({ "mode": "PerMember" }))?;
     alone.scale(2)?;
     alone.served_by(2)?;
-    alone.delete()?;
+    alone.delete_and_release_claims()?;
     alone.wait_gone()
 }
 
@@ -126,14 +127,16 @@ fn check_backpressure(cluster: &Cluster) -> Result<()> {
     let shop = shop.create_from_example("examples/rate-limiter/backpressure.yaml", spec)?;
     let urls = shop.served_by(3)?;
     let route = format!("{}/api/v1/policy/overrides/user/ann", urls[0]);
-    let request = [
-        "--oauth2-bearer",
-        "sesame",
-        "--data",
-        r#"{"limit": 0}"#,
+    let administrator = Credentials {
+        password: Some("sesame".into()),
+        ..shop.credentials()?
+    };
+    put_with_retries(
+        &administrator,
         &route,
-    ];
-    put_with_retries(&request, "200")?;
+        &["--data", r#"{"limit": 0}"#],
+        "200",
+    )?;
 
     let runtime = tokio::runtime::Runtime::new()?;
     let service = runtime.block_on(async { ModelService::start(1, Duration::ZERO) })?;
@@ -150,7 +153,7 @@ fn check_backpressure(cluster: &Cluster) -> Result<()> {
     ensure!(run(generate())?.contains(&format!("shop-rlm-peers.{}.svc", cluster.namespace)));
     // This machine does not resolve that name.
     let mut command = generate();
-    command.args(urls.iter().map(|url| url.replace("http://", "--limiter=")));
+    command.args(urls.iter().map(|url| url.replace("https://", "--limiter=")));
     let gateway = runtime.block_on(Envoy::start(
         envoy()?,
         serde_saphyr::from_str(&run(command)?)?,
@@ -168,6 +171,6 @@ fn check_backpressure(cluster: &Cluster) -> Result<()> {
             Ok((shop.resource()?["status"]["overrides"][0]["tenant"] == "ann").then_some(()))
         },
     )?;
-    shop.delete()?;
+    shop.delete_and_release_claims()?;
     shop.wait_gone()
 }

@@ -44,12 +44,16 @@ fn apply(cluster: &Cluster, name: &'static str, mut spec: Value) -> Result<Resou
 
 /// Runs the CLI with kubectl's environment.
 fn quorate(cluster: &Cluster, arguments: &str) -> Result<String> {
+    Ok(run(quorate_command(cluster, arguments))?.trim().into())
+}
+
+fn quorate_command(cluster: &Cluster, arguments: &str) -> Command {
     let mut command = Command::new("timeout");
     command
         .envs(cluster.environment())
         .args(["240", "quorate"])
         .args(arguments.split(' '));
-    Ok(run(command)?.trim().into())
+    command
 }
 
 fn authority(resource: &Resource) -> Result<String> {
@@ -59,7 +63,7 @@ fn authority(resource: &Resource) -> Result<String> {
     Ok(map["data"]["ca.crt"].as_str().context("no CA")?.into())
 }
 
-/// Runs `quorate kv` with the CA from the ConfigMap, once the resource is Ready.
+/// Runs `quorate kv` with the CA from the ConfigMap and the binding's password, once the resource is Ready.
 fn kv(resource: &Resource, arguments: &str) -> Result<String> {
     resource.wait_ready()?;
     let (file, urls) = (
@@ -67,26 +71,26 @@ fn kv(resource: &Resource, arguments: &str) -> Result<String> {
         resource.endpoints()?.join(","),
     );
     std::fs::write(&file, authority(resource)?)?;
-    quorate(
+    let mut command = quorate_command(
         &resource.cluster,
         &format!(
             "kv {arguments} --at {urls} --ca {} --server-name localhost",
             file.path().display()
         ),
-    )
+    );
+    let password = resource.credentials()?.password;
+    command.env("QUORATE_KV_PASSWORD", password.context("no password")?);
+    Ok(run(command)?.trim().into())
 }
 
 fn check_restore(cluster: &Cluster) -> Result<()> {
     let claim = json!({ "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "1Gi" } } });
     cluster.apply(&json!({ "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": { "name": "backups" }, "spec": claim }))?;
-    let (tls, volume) = (
-        json!({ "issuer": "Operator" }),
-        json!({ "claimName": "backups" }),
-    );
+    let volume = json!({ "claimName": "backups" });
     let source = apply(
         cluster,
         "source",
-        json!({ "members": 1, "tls": tls, "backup": { "volume": volume } }),
+        json!({ "members": 1, "backup": { "volume": volume } }),
     )?;
     kv(&source, "put key value")?;
     let backup = |verb: &str| {
@@ -107,7 +111,7 @@ fn check_restore(cluster: &Cluster) -> Result<()> {
     ensure!(secret()?["ca.crt"] == before["ca.crt"]);
     source.delete()?;
 
-    let spec = json!({ "members": 1, "tls": tls, "backup": { "volume": volume }, "restoreFrom": { "name": name, "volume": volume } });
+    let spec = json!({ "members": 1, "backup": { "volume": volume }, "restoreFrom": { "name": name, "volume": volume } });
     let copy = apply(cluster, "copy", spec)?;
     ensure!(kv(&copy, "get key")? == "value");
     copy.delete()
@@ -125,26 +129,17 @@ fn check_commit_log(cluster: &Cluster) -> Result<()> {
         };
         resource.wait_ready().map(|_| resource)
     };
-    let http = |pod: &str, path: &str, options: &[&str]| {
-        let pod = cluster.get(&["pod", pod])?;
-        let address = pod["status"]["podIP"].as_str().context("no address")?;
-        let mut curl = Command::new("curl");
-        curl.args([
-            "-fsS",
-            "--noproxy",
-            "*",
-            "-H",
-            "content-type: application/json",
-        ])
-        .args(options)
-        .arg(format!("http://{address}:7070/{path}"));
-        run(curl)
+    let http = |log: &Resource, path: &str, options: &[&str]| {
+        let (_, broker) = log.members()?.pop_first().context("no broker")?;
+        let json = ["--fail", "-H", "content-type: application/json"];
+        let url = format!("https://{}:7070/{path}", broker.address);
+        log.curl(&url, &[&json[..], options].concat())
     };
     let volume = json!({ "claimName": "backups" });
     let source = start("source", json!({ "backup": { "volume": volume } }))?;
-    http("source-clg-0", "topics", &["-d", r#"{"name": "t"}"#])?;
+    http(&source, "topics", &["-d", r#"{"name": "t"}"#])?;
     http(
-        "source-clg-0",
+        &source,
         "topics/t/records",
         &["-d", r#"{"records": [{"value": "hello"}]}"#],
     )?;
@@ -157,7 +152,7 @@ fn check_commit_log(cluster: &Cluster) -> Result<()> {
         "copy",
         json!({ "restoreFrom": { "name": name, "volume": volume } }),
     )?;
-    ensure!(http("copy-clg-0", "topics/t/records", &[])?.contains("hello"));
+    ensure!(http(&copy, "topics/t/records", &[])?.contains("hello"));
     copy.delete()
 }
 
@@ -229,7 +224,7 @@ fn check_reverted_issuer_change(resource: &Resource) -> Result<()> {
 fn check_rebuild(cluster: &Cluster) -> Result<()> {
     // A member refuses to start on a volume of the old cluster.
     crate::crashes::expect_fatal_errors(&cluster.namespace);
-    let resource = apply(cluster, "lost", json!({ "tls": { "issuer": "Operator" } }))?;
+    let resource = apply(cluster, "lost", json!({}))?;
     kv(&resource, "put key value")?;
     cluster.kubectl(&[
         "delete",

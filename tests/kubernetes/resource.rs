@@ -166,6 +166,25 @@ impl Resource {
         self.cluster.kubectl(&delete).map(drop)
     }
 
+    /// Deletes it, checks that every member's claim is retained, and then deletes the claims.
+    pub fn delete_and_release_claims(&self) -> Result<()> {
+        let (members, selector) = (self.members()?, self.selector());
+        self.delete()?;
+        wait("the pods are gone", || {
+            let left = self.cluster.items(&["statefulsets", "pods"], &selector)?;
+            Ok((left == json!([])).then_some(()))
+        })?;
+        for pod in members.keys() {
+            let claim = self.cluster.get(&["pvc", &format!("data-{pod}")])?;
+            let metadata = &claim["metadata"];
+            let is_retained =
+                metadata["deletionTimestamp"].is_null() && metadata["ownerReferences"].is_null();
+            ensure!(is_retained, "{metadata}");
+        }
+        let delete = ["delete", "pvc", "--wait=false", "-l", &selector];
+        self.cluster.kubectl(&delete).map(drop)
+    }
+
     /// Waits until all of its objects are deleted.
     pub fn wait_gone(&self) -> Result<()> {
         wait("nothing is left", || {

@@ -4,6 +4,7 @@ use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context, Result, ensure};
+use quorate_testkit::Credentials;
 
 use crate::cluster::{Cluster, run, skipped, wait};
 
@@ -15,6 +16,7 @@ pub const NODE_NETWORK: &str = "--net=/run/netns/quorate-node1";
 pub fn fails_no_request(
     cluster: &Cluster,
     service: &str,
+    credentials: &Credentials,
     clients: &[(&str, &[&str])],
     change: impl FnOnce() -> Result<()> + Send,
 ) -> Result<()> {
@@ -23,11 +25,16 @@ pub fn fails_no_request(
     }
     let spec = cluster.get(&["service", service])?["spec"].take();
     let address = spec["clusterIP"].as_str().context("no cluster IP")?;
-    let url = format!("http://{address}:{}", spec["ports"][0]["port"]);
+    let scheme = if credentials.ca_file.is_some() {
+        "https"
+    } else {
+        "http"
+    };
+    let url = format!("{scheme}://{address}:{}", spec["ports"][0]["port"]);
     // kube-proxy lags up to a second behind a resource that has only just become Ready.
     wait("the Service answers", || {
-        let mut request = curl();
-        request.args(["--max-time", "2", &url]);
+        let mut request = curl(credentials, &url);
+        request.args(["--max-time", "2"]);
         run(request).map(Some)
     })?;
     let is_done = &AtomicBool::new(false);
@@ -35,7 +42,7 @@ pub fn fails_no_request(
         let mut running = Vec::new();
         for (path, options) in clients {
             let url = format!("{url}{path}");
-            running.push(scope.spawn(move || repeat(&url, options, is_done)));
+            running.push(scope.spawn(move || repeat(credentials, &url, options, is_done)));
         }
         // On its own thread, so that a panic also stops the clients.
         let changed = scope.spawn(change).join();
@@ -47,20 +54,26 @@ pub fn fails_no_request(
     })
 }
 
-fn curl() -> Command {
+fn curl(credentials: &Credentials, url: &str) -> Command {
     let mut command = Command::new("nsenter");
-    command.args([NODE_NETWORK, "curl", "-s", "--noproxy", "*"]);
+    command
+        .args([NODE_NETWORK, "curl"])
+        .args(credentials.curl_arguments(url));
     command
 }
 
-fn repeat(url: &str, options: &[&str], is_done: &AtomicBool) -> Result<()> {
+fn repeat(
+    credentials: &Credentials,
+    url: &str,
+    options: &[&str],
+    is_done: &AtomicBool,
+) -> Result<()> {
     let (mut total, mut failed) = (0, 0);
     while !is_done.load(Ordering::Relaxed) {
-        let output = curl()
+        let output = curl(credentials, url)
             .args(["--max-time", "30", "--rate", "10/s"])
             .args(["--write-out", "%{errormsg} status %{http_code}\n"])
             .args(options)
-            .arg(url)
             .output()?;
         let results = String::from_utf8_lossy(&output.stdout);
         ensure!(!results.is_empty(), "curl did not run: {output:?}");

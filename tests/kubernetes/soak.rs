@@ -10,7 +10,7 @@ use crate::cluster::{RunningCluster, lock_machine, skipped, wait};
 use crate::command_table::check_lifecycles;
 use crate::experiments::{install_chaos_mesh, run_pod_experiments};
 use crate::install::{
-    Tier, helm_test, install_crds, install_older_charts, install_operator_chart, path,
+    Tier, helm_test, install_crds, install_default_operator_chart, install_operator_chart, path,
     upgrade_operator,
 };
 use crate::interrupted::fail_every_request;
@@ -44,7 +44,7 @@ fn a_raft_cluster_survives_every_cluster_fault() -> Result<()> {
     check_least_privilege(&cluster, Tier::Soak)
 }
 
-/// Starts with the older charts, and upgrades them to the next build under load.
+/// Upgrades the charts to the next build under load.
 #[test]
 #[ignore = "make soak PART=upgrades/charts"]
 fn chart_upgrades_experiments_and_error_budgets_work() -> Result<()> {
@@ -52,13 +52,14 @@ fn chart_upgrades_experiments_and_error_budgets_work() -> Result<()> {
     // The build takes several times as long beside a cluster under load.
     quorate_cluster::binary(path("").as_ref(), "chaos-controller-manager")?;
     let cluster = RunningCluster::up()?;
-    install_older_charts(&cluster)?;
+    install_crds(&cluster)?;
+    install_default_operator_chart(&cluster)?;
     let example = RaftCluster::start(&cluster)?;
     let (demo, load) = (&example.demo, &example.load);
     install_prometheus_crds(&cluster)?;
     install_chaos_mesh(&cluster)?;
     load_release(GOOD)?;
-    demo.measure_fault(load, "older charts upgraded", || {
+    demo.measure_fault(load, "charts upgraded", || {
         upgrade_operator(&cluster, &image(GOOD))?;
         helm_test(&cluster)?;
         wait("the members run the next build", || {

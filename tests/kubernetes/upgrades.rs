@@ -144,7 +144,7 @@ fn upgrade_while_killing_operators(demo: &RaftFixture, load: &Load, tier: Tier) 
     Ok(())
 }
 
-/// The upgrade stops at one member, which recovers when the image is reverted.
+/// With `rollback: Never`, the upgrade stops at one member, which recovers when the image is reverted.
 fn a_bad_image_stops_at_one(
     demo: &RaftFixture,
     load: &Load,
@@ -157,7 +157,8 @@ fn a_bad_image_stops_at_one(
     let fault = format!("{} and back", bad.image);
     let watch = Watch::start(demo)?;
     demo.measure_fault(load, &fault, || {
-        demo.patch(&json!({ "image": bad.image, "version": bad.version }))?;
+        let rollout = json!({ "rollback": "Never" });
+        demo.patch(&json!({ "image": bad.image, "version": bad.version, "rollout": rollout }))?;
         if bad.fault == Some("crashes") {
             kill_operators(demo, tier.kills())?;
         }
@@ -168,7 +169,7 @@ fn a_bad_image_stops_at_one(
         let events = demo.cluster.kubectl(&["get", "events", filter])?;
         ensure!(events.contains("the upgrade stopped at"), "{events}");
         ensure!(watch.of_image(bad.image)?.len() == 1);
-        demo.patch(&json!({ "image": NEXT, "version": "0.2.0" }))?;
+        demo.patch(&json!({ "image": NEXT, "version": "0.2.0", "rollout": null }))?;
         demo.wait_ready()
     })?;
     let good = watch.of_image(NEXT)?;

@@ -10,6 +10,7 @@ use serde_json::json;
 
 use super::example;
 use crate::cluster::{Cluster, wait};
+use crate::credentials::insecure;
 use crate::install::path;
 use crate::resource::Resource;
 
@@ -118,7 +119,7 @@ impl ArgoCd {
             kind: "cache",
             name: "redis",
         };
-        let small = json!({ "resources": { "requests": { "cpu": "10m" } } });
+        let small = insecure(json!({ "resources": { "requests": { "cpu": "10m" } } }));
         let urls = cache
             .create_from_example("examples/cache.yaml", small)?
             .served_by(1)?;

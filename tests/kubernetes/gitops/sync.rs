@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
@@ -10,7 +9,7 @@ use serde_json::{Value, json};
 use super::argo_cd::ArgoCd;
 use super::example;
 use super::repository::Repository;
-use crate::cluster::{Cluster, run, wait};
+use crate::cluster::{Cluster, wait};
 use crate::resource::Resource;
 
 const ORDERS: &str = "overlays/staging/orders.yaml";
@@ -186,10 +185,7 @@ impl<'a> Application<'a> {
     /// Sends a request for the test's key.
     fn curl(&self, arguments: &[&str]) -> Result<String> {
         let url = format!("{}/kv/order-1", self.orders.served_by(3)?[0]);
-        let mut curl = Command::new("curl");
-        curl.args(["-fsSL", "-m", "60", "--noproxy", "*", &url])
-            .args(arguments);
-        run(curl)
+        self.orders.curl(&url, &[&["--fail"], arguments].concat())
     }
 
     /// The UIDs of the RaftCluster's claims whose deletion has not begun, by name.

@@ -19,9 +19,9 @@ const KINDS: [(&str, &str, &str); 8] = [
     ("", "v1", "PersistentVolumeClaim"),
 ];
 
-/// Ignored fields: times, versions, random names, addresses and the leader. Field ownership differs harmlessly, because the
+/// Ignored fields: times, versions, random names, the CA, addresses and the leader. Field ownership differs harmlessly, because the
 /// apply entry that a create is converted to also owns the defaults until the next apply.
-const VOLATILE_FIELDS: [&str; 23] = [
+const VOLATILE_FIELDS: [&str; 24] = [
     "fieldsV1",
     "uid",
     "resourceVersion",
@@ -34,6 +34,7 @@ const VOLATILE_FIELDS: [&str; 23] = [
     "clusterIP",
     "clusterIPs",
     "volumeName",
+    "ca.crt",
     "quorate.dev/config-hash",
     "currentRevision",
     "updateRevision",

@@ -126,7 +126,7 @@ fn create(cluster: &Cluster) -> Result<Resource> {
     let spec = json!({
         "storage": { "retention": { "whenScaled": "Delete", "whenDeleted": "Delete" } },
         "resources": { "requests": { "cpu": "20m" } },
-        "workerPools": [{ "name": "worker", "minReplicas": 1, "capacity": { "cpu": "2" } }],
+        "workerPools": [{ "name": "worker", "tenant": "default", "minReplicas": 1, "capacity": { "cpu": "2" } }],
         "tenants": tenants(),
         "scheduling": { "minRunSeconds": 1 },
         "limits": { "maxFinishedJobs": 1_000_000 },
@@ -154,6 +154,15 @@ fn a_kubernetes_job_is_held_and_resumed() -> Result<()> {
     let _lock = lock_machine();
     let cluster = start_cluster()?;
     batch_jobs::check_hold(&Tenant::of(&create(&cluster)?, BATCH)?)
+}
+
+/// With its pool's token, a job could pose as a worker. Only a pod hides the file.
+fn check_pool_token_is_hidden(tenant: &Tenant) -> Result<()> {
+    let script = "! cat /etc/quorate-tokens/pool-worker 2>&1 >/dev/null";
+    let id = tenant.post("jobs", &json!({ "command": ["sh", "-c", script] }))?;
+    let log = tenant.read(&tenant.wait_job(id, "state", json!("Succeeded"))?, "logs")?;
+    ensure!(log.contains("Permission denied"), "{log}");
+    Ok(())
 }
 
 fn check_removed_tenant(demo: &Resource) -> Result<()> {
@@ -191,6 +200,7 @@ pub fn check(cluster: &Cluster) -> Result<()> {
     let demo = create(cluster)?;
     if !crate::cluster::skipped("jobs are submitted at pod addresses") {
         run_checks(&demo, &FAST_CHECKS)?;
+        check_pool_token_is_hidden(&Tenant::of(&demo, "default")?)?;
     }
     crate::command_table::check_running(&demo.cluster, demo.kind)?;
     check_removed_tenant(&demo)?;
@@ -214,7 +224,7 @@ fn a_job_queue_survives_a_lost_node_an_upgrade_and_scaling() -> Result<()> {
     for spec in [
         json!({ "logging": { "format": "Json" } }),
         json!({
-            "workerPools": [{ "name": "worker", "minReplicas": 2, "capacity": { "cpu": "2" } }],
+            "workerPools": [{ "name": "worker", "tenant": "default", "minReplicas": 2, "capacity": { "cpu": "2" } }],
             "replicas": 1,
         }),
     ] {

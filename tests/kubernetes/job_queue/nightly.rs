@@ -37,8 +37,10 @@ pub fn check(cluster: &Cluster) -> Result<()> {
     let receiver = WebhookReceiver::bind(NAMESERVER.into())?;
     demo.cluster
         .apply_text(&std::fs::read_to_string(example.join("volume.yaml"))?)?;
+    // The certificate lacks the node's address.
     demo.cluster.apply_text(
-        &(Nightly::manifest(example, &receiver)? + "  service: { type: NodePort }\n"),
+        &(Nightly::manifest(example, &receiver)?
+            + "  service: { type: NodePort }\n  tls: { clients: Plaintext }\n"),
     )?;
     demo.wait_ready()?;
     let (url, token) = (

@@ -17,7 +17,11 @@ pub const ENDLESS: &str = "trap 'exit 1' TERM; sleep 3600 & wait";
 pub fn client(demo: &Resource, tenant: &str) -> Result<Client> {
     let name = format!("{}-job-tenant-{tenant}", demo.name);
     let secret = demo.cluster.get(&["secret", &name])?;
-    Client::new(demo.endpoints()?.first().context("no endpoint")?, &secret)
+    let client = Client::new(demo.endpoints()?.first().context("no endpoint")?, &secret)?;
+    Ok(Client {
+        trust: demo.credentials()?.trust(),
+        ..client
+    })
 }
 
 /// Completes the spec of an `image` job or task.

@@ -39,15 +39,15 @@ table() {
 }
 sql="$(table words ", 'scan.startup.mode' = 'earliest-offset'") $(table loud) INSERT INTO loud SELECT UPPER(word) FROM words;"
 
-apply RaftCluster demo "$policy, $backup, members: 3, etcd: {}"
-apply KvStore demo "$policy, $backup, replicas: 3"
-apply Cache demo "$policy, $backup, memory: 32Mi, persistence: {}"
-apply Cache sharded "$policy, memory: 32Mi, mode: Cluster, shards: 3, replicas: 0"
-apply RateLimiter demo "$policy, mode: Cluster, replicas: 3, rules: [{ name: all, by: [user], limit: 1, unit: Hour }]"
-apply GeoStore demo "$policy, $backup, replicas: 1, regions: [{ name: eu }, { name: us }]"
-apply CommitLog demo "networkPolicy: { egress: [], clients: [$listed, $processor] }, $backup, brokers: 3"
-apply StreamProcessor demo "$policy, $backup, replicas: 3, commitLog: { name: demo }, sql: \"$sql\""
-apply JobQueue demo "$policy, $backup, replicas: 3, tenants: [{ name: team, namespace: team }],
+apply RaftCluster demo "$insecure, $policy, $backup, members: 3, etcd: {}"
+apply KvStore demo "$insecure, $policy, $backup, replicas: 3"
+apply Cache demo "$insecure, $policy, $backup, memory: 32Mi"
+apply Cache sharded "$insecure, $policy, memory: 32Mi, mode: Cluster, shards: 3, replicas: 0"
+apply RateLimiter demo "$insecure, $policy, mode: Cluster, replicas: 3, rules: [{ name: all, by: [user], limit: 1, unit: Hour }]"
+apply GeoStore demo "$insecure, $policy, $backup, replicas: 1, regions: [{ name: eu }, { name: us }]"
+apply CommitLog demo "$insecure, networkPolicy: { egress: [], clients: [$listed, $processor] }, $backup, brokers: 3"
+apply StreamProcessor demo "$insecure, $policy, $backup, replicas: 3, commitLog: { name: demo }, sql: \"$sql\""
+apply JobQueue demo "tls: { clients: Plaintext }, $policy, $backup, replicas: 3, tenants: [{ name: team, namespace: team }],
   workerPools: [{ name: worker, minReplicas: 1, capacity: { cpu: '1', memory: 256Mi } }]"
 apply WebApp demo "image: '$image', command: [/agnhost, netexec, --udp-port=-1], port: 8080, replicas: 1,
   uses: [{ kind: Cache, name: demo }], security: { runAsUser: 65532, networkPolicy: strict, clients: [$listed] }"
@@ -92,7 +92,7 @@ echo '== Backups reach S3 in another namespace, and one is restored'
 for kind in kvstore cache geostore commitlog streamprocessor jobqueue raftcluster; do
   name=$($q backup create $kind/demo)
 done
-apply RaftCluster copy "$policy, members: 1, restoreFrom: { name: '$name', $s3 }"
+apply RaftCluster copy "$insecure, $policy, members: 1, restoreFrom: { name: '$name', $s3 }"
 eventually prints $word 'curl -fsS copy-rcl-client:7070/kv/key'
 
 echo '== Other connections are dropped'

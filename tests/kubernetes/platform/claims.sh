@@ -8,7 +8,7 @@ $k create quota storage --hard requests.storage=5Gi
 eventually has quota/storage '.status.hard.requests\.storage' 5Gi
 
 echo '== A size that is refused at creation'
-apply RaftCluster db 'members: 1, tls: { issuer: Operator }, storage: { size: 400Gi }'
+apply RaftCluster db 'members: 1, storage: { size: 400Gi }'
 eventually has $db .status.storageSize 0
 set_spec $db '{"storage": {"size": "1Gi"}}'
 wait_ready $db
@@ -35,7 +35,7 @@ for team in '"red"' '"blue"' null; do
   expected=${team//\"/}
   expected=${expected#null}
   eventually has $set "$template.metadata.labels.team" "$expected"
-  for object in $claim $set pod/db-rcl-0 service/db-rcl-client secret/db-rcl-{tls,binding} configmap/db-rcl-ca; do
+  for object in $claim $set pod/db-rcl-0 service/db-rcl-client secret/db-rcl-{tls,auth,binding} configmap/db-rcl-ca; do
     eventually has "$object" .metadata.labels.team "$expected"
   done
   wait_ready $db

@@ -5,7 +5,6 @@ here=$(dirname "$0")
 shop=$root/examples/shop
 
 echo '== The shop and its stores become Ready'
-$k create secret generic events --from-literal admin=swordfish
 small='resources: { requests: { cpu: 10m, memory: 256Mi } }'
 sed "s/^spec:\$/&\n  $small/" "$shop/deploy/base/stores.yaml" | $k apply -f -
 sed "s|^spec:\$|&\n  $small\n  image: $SHOP_IMAGE\n  service: { type: NodePort }|" "$shop/deploy/base/shop.yaml" | $k apply -f -
@@ -30,12 +29,12 @@ $q kv --of kvstore/orders get key | grep hello
 $k delete webapp shop
 
 echo "== Members replicate, and redirect their clients (at $SECONDS s)"
-apply RaftCluster demo 'members: 3, etcd: {}'
-apply GeoStore demo 'replicas: 1, regions: [{ name: eu }, { name: us }]'
-apply Cache sharded 'memory: 32Mi, mode: Cluster, shards: 3, replicas: 0'
-apply Cache replicated 'memory: 32Mi, mode: Replicated, replicas: 2, replication: { acknowledge: Replica }'
-apply RateLimiter demo 'mode: Cluster, replicas: 3, rules: [{ name: all, by: [user], limit: 1, unit: Hour }]'
-apply CommitLog demo 'brokers: 3'
+apply RaftCluster demo "$insecure, members: 3, etcd: {}"
+apply GeoStore demo "$insecure, replicas: 1, regions: [{ name: eu }, { name: us }]"
+apply Cache sharded "$insecure, memory: 32Mi, mode: Cluster, shards: 3, replicas: 0"
+apply Cache replicated "$insecure, memory: 32Mi, mode: Replicated, replicas: 2, replication: { acknowledge: Replica }"
+apply RateLimiter demo "$insecure, mode: Cluster, replicas: 3, rules: [{ name: all, by: [user], limit: 1, unit: Hour }]"
+apply CommitLog demo "$insecure, brokers: 3"
 $k apply -f - <<END
 apiVersion: v1
 kind: Pod

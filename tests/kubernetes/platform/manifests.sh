@@ -13,7 +13,7 @@ change() {
     -p "[$(IFS=,; echo "${operations[*]}")]" >"manifests/$1.json"
 }
 store() {
-  change "$1" image='"quorate.local/quorate:dev"' storage/storageClassName='"quorate"' storage/size='"1Gi"' "${@:2}"
+  change "$1" image='"quorate.local/quorate:dev"' storage='{"storageClassName": "quorate", "size": "1Gi"}' "${@:2}"
 }
 backed_up() {
   store "$1" backup/s3="${s3/PREFIX/$1}" "${@:2}"

@@ -10,9 +10,6 @@ stores=("${backed_up[@]}" ratelimiter/limits)
 kubectl label node node1 node2 topology.kubernetes.io/region=eu-central-1
 kubectl label node node3 topology.kubernetes.io/region=us-east-1
 eventually kubectl apply -f "$here/production.yaml"
-for name in config sessions carts orders limits totals; do
-  $k create secret generic $name-auth --from-literal password=swordfish
-done
 $k create secret generic events-users --from-literal admin=swordfish --from-literal analyst=marlin
 $k create secret generic s3-credentials --from-literal AWS_ACCESS_KEY_ID=test-key --from-literal AWS_SECRET_ACCESS_KEY=test-secret
 . "$here/require_label.sh"

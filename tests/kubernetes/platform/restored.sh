@@ -4,14 +4,13 @@ here=$(dirname "$0")
 . "$here/common.sh"
 resources=(raftcluster/config cache/pages commitlog/events jobqueue/batch webapp/shop)
 generated=app.kubernetes.io/managed-by=quorate
-tls='tls: { issuer: Operator }'
 
 $k create secret generic password --from-literal password=first
 $k create secret generic users --from-literal admin=swordfish
-apply RaftCluster config "members: 1, $tls, auth: { secretName: password }"
-apply Cache pages 'memory: 32Mi, auth: { secretName: password }, storage: { size: 1Gi }'
-apply CommitLog events "brokers: 1, $tls, auth: { usersSecretName: users, superUsers: ['User:admin'] }"
-apply JobQueue batch "replicas: 1, $tls, tenants: [{ name: a }]"
+apply RaftCluster config "members: 1, auth: { secretName: password }"
+apply Cache pages 'memory: 32Mi, auth: { secretName: password }'
+apply CommitLog events "brokers: 1, auth: { usersSecretName: users, superUsers: ['User:admin'] }"
+apply JobQueue batch "replicas: 1, tenants: [{ name: a }]"
 apply WebApp shop 'image: "quorate.local/quorate:dev", command: [busybox, httpd, -f, -p, "8080"], replicas: 1,
   uses: [{ kind: CommitLog, name: events, access: { write: [orders] } }]'
 wait_ready "${resources[@]}"
@@ -58,6 +57,6 @@ done
 
 echo '== A foreign Secret is not taken over'
 $k create secret generic other-rcl-tls --from-literal key=value
-apply RaftCluster other "members: 1, $tls"
+apply RaftCluster other 'members: 1'
 eventually is_degraded raftcluster/other ForeignObject
 has secret/other-rcl-tls .metadata.ownerReferences ''

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::{install, stderr};
 use crate::cluster::{Cluster, run, wait};
+use crate::credentials::insecure;
 use crate::install::path;
 
 const RULES: [&str; 5] = [
@@ -29,7 +30,7 @@ pub fn check(cluster: &Cluster, gator: &Path) -> Result<()> {
         &cluster.namespace,
         "quorate.dev/environment=production",
     ])?;
-    cluster.apply(&resource("RaftCluster", "older", &json!({})))?;
+    cluster.apply(&resource("RaftCluster", "older", &insecure(json!({}))))?;
     install(cluster, "guardrails.enabled=true")?;
     let scale = |count| {
         stderr(

@@ -7,6 +7,8 @@ trap 'kill $(jobs -p) 2>/dev/null || true' EXIT
 k="kubectl -n $NAMESPACE"
 q="timeout 600 quorate -k -n $NAMESPACE"
 as_user="$q --kubeconfig user.yaml"
+# The fields of a resource whose clients have neither TLS nor a password.
+insecure='auth: { anonymous: true }, tls: { clients: Plaintext }'
 
 eventually() {
   local deadline=$((SECONDS + 180))
@@ -27,7 +29,7 @@ create() {
 apiVersion: quorate.dev/v1alpha1
 kind: $1
 metadata: { name: fwd }
-spec: { tls: { issuer: Operator }, resources: { requests: { cpu: 10m, memory: 128Mi } }, $2 }
+spec: { resources: { requests: { cpu: 10m, memory: 128Mi } }, $2 }
 EOF
   $q wait "$1/fwd" --for condition=Ready --timeout 300s
 }

@@ -1,5 +1,5 @@
 create JobQueue 'replicas: 3, tenants: [{ name: a }, { name: b }],
-  workerPools: [{ name: worker, minReplicas: 1, capacity: { cpu: "1", memory: 256Mi } }]'
+  workerPools: [{ name: worker, shared: true, minReplicas: 1, capacity: { cpu: "1", memory: 256Mi } }]'
 
 mkdir -p project/.venv
 ln -s /bin/sh project/.venv/python

@@ -134,30 +134,14 @@ impl Delivery {
         self.expect_last_commit(&format!("Deploy {GOOD_IMAGE} to production"))
     }
 
-    /// The promoted version works on replicated stores with TLS and credentials.
+    /// The promoted version works on replicated stores.
     pub fn check_production(&self, staging: &Resource) -> Result<()> {
         // The nodes have no room for both environments.
         self.argo
             .cluster
             .kubectl(&["delete", "application", "shop-staging"])?;
         staging.cluster.kubectl(&["delete", "quorate", "--all"])?;
-        let cluster = staging.cluster.create_namespace("shop-production")?;
-        for name in ["sessions", "orders", "totals", "limits"] {
-            cluster.kubectl(&[
-                "create",
-                "secret",
-                "generic",
-                name,
-                &format!("--from-literal=password={name}@/+"),
-            ])?;
-        }
-        cluster.kubectl(&[
-            "create",
-            "secret",
-            "generic",
-            "events",
-            "--from-literal=admin=one",
-        ])?;
+        staging.cluster.create_namespace("shop-production")?;
         wait_for_image(&self.deploy("production")?, GOOD_IMAGE)
     }
 

@@ -13,7 +13,7 @@ use anyhow::{Context, Result};
 use futures::StreamExt;
 use jiff::Timestamp;
 use k8s_openapi::NamespaceResourceScope;
-use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim, Pod, Secret};
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions};
 use kube::runtime::reflector::{ObjectRef, Store, reflector, store};
 use kube::runtime::{WatchStreamExt, watcher};
@@ -24,7 +24,7 @@ use serde_json::json;
 use tokio::task::JoinSet;
 
 use super::members::{Member, Members};
-use super::server::serve;
+use super::server::{acceptor, serve};
 
 const OURS: &str = "app.kubernetes.io/managed-by=quorate";
 /// The scheduler name and storage class of simulated pods. No other controller handles either.
@@ -198,7 +198,7 @@ impl SyncLoop {
         Ok(())
     }
 
-    /// Starts the member, once its claim is bound.
+    /// Starts the member, once its claim is bound and its certificate is issued.
     async fn start_member(
         &self,
         pod: &Pod,
@@ -212,10 +212,13 @@ impl SyncLoop {
             return Ok(None);
         }
         let member = Member::of(pod, &claim).context("not a member")?;
+        let (set, _) = name.rsplit_once('-').context("no ordinal")?;
+        let secrets: Api<Secret> = Api::namespaced(self.client.clone(), namespace);
+        let tls = acceptor(&secrets.get(&format!("{set}-tls")).await?)?;
         let [high, low] = self.addresses.fetch_add(1, Ordering::Relaxed).to_be_bytes();
         let address = IpAddr::from(Ipv4Addr::new(127, 77, high, low));
         let running = Running {
-            _serving: serve(&member, &self.members, address).await?,
+            _serving: serve(&member, &self.members, address, tls).await?,
             member: member.clone(),
             address,
         };

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use bytes::Bytes;
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full};
@@ -12,25 +12,51 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use k8s_openapi::api::core::v1::Secret;
+use quorate_certificates::{Credentials, Pem, crypto_provider};
+use quorate_net_client::dialer::Stream;
 use quorate_plan::testing::group::RequestError;
 use quorate_wire::{GroupRequest, PROBLEM_BASE, Problem};
 use serde::Serialize;
 use serde_json::Value;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::ServerConfig;
+use tokio_rustls::rustls::sign::SingleCertAndKey;
 
 use super::members::{Member, Members};
 
-const PORTS: [u16; 2] = [7072, 7073];
+const ADMIN_PORT: u16 = 7072;
+const HEALTH_PORT: u16 = 7073;
+
+/// Requires a client certificate from the CA of this TLS Secret, as a member's admin port does.
+pub fn acceptor(secret: &Secret) -> Result<TlsAcceptor> {
+    let file = |key: &str| {
+        let content = secret.data.as_ref().and_then(|data| data.get(key));
+        anyhow::Ok(&content.with_context(|| format!("no {key}"))?.0[..])
+    };
+    let credentials = Credentials::read(Pem {
+        certificate: file("tls.crt")?,
+        key: file("tls.key")?,
+        authority: file("ca.crt")?,
+    })?;
+    let config = ServerConfig::builder_with_provider(crypto_provider().into())
+        .with_safe_default_protocol_versions()?
+        .with_client_cert_verifier(credentials.clients)
+        .with_cert_resolver(Arc::new(SingleCertAndKey::from(credentials.own)));
+    Ok(Arc::new(config).into())
+}
 
 /// Serves until the returned set is dropped, which also closes every connection.
 pub async fn serve(
     member: &Member,
     members: &Arc<Mutex<Members>>,
     address: IpAddr,
+    tls: TlsAcceptor,
 ) -> Result<JoinSet<()>> {
     let mut serving = JoinSet::new();
-    for port in PORTS {
+    for (port, tls) in [(ADMIN_PORT, Some(tls)), (HEALTH_PORT, None)] {
         let listener = TcpListener::bind((address, port)).await?;
         let (member, members) = (member.clone(), Arc::clone(members));
         serving.spawn(async move {
@@ -41,8 +67,15 @@ pub async fn serve(
                     let (member, members) = (member.clone(), Arc::clone(&members));
                     async move { Ok::<_, Infallible>(handle(&member, &members, request).await) }
                 });
-                connections
-                    .spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
+                let tls = tls.clone();
+                connections.spawn(async move {
+                    let stream: Box<dyn Stream> = match tls {
+                        Some(tls) => Box::new(tls.accept(stream).await?),
+                        None => Box::new(stream),
+                    };
+                    let http = http1::Builder::new();
+                    anyhow::Ok(http.serve_connection(TokioIo::new(stream), service).await?)
+                });
                 while connections.try_join_next().is_some() {}
             }
         });

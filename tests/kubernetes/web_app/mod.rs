@@ -5,6 +5,7 @@ mod objects;
 mod rollouts;
 
 use anyhow::{Context, Result, ensure};
+use quorate_testkit::Credentials;
 use serde_json::json;
 
 use crate::analyses::{build_argo_rollouts, install_argo_rollouts};
@@ -50,7 +51,7 @@ pub fn check(cluster: &Cluster) -> Result<()> {
     };
     let spec = json!({
         "memory": "64Mi", "resources": { "requests": { "cpu": "10m" } },
-        "tls": { "issuer": "Operator" }, "auth": { "secretName": "auth" },
+        "auth": { "secretName": "auth" },
     });
     let cache = cache.create_from_example("examples/cache.yaml", spec)?;
     app.wait_ready()?;
@@ -70,9 +71,13 @@ pub fn check(cluster: &Cluster) -> Result<()> {
         "{status}"
     );
 
-    fails_no_request(&cluster, "shop-web", &[("/?[1-10]", &[])], || {
-        wait_for_new_pods(&app, || greet("welcome"))
-    })?;
+    fails_no_request(
+        &cluster,
+        "shop-web",
+        &Credentials::default(),
+        &[("/?[1-10]", &[])],
+        || wait_for_new_pods(&app, || greet("welcome")),
+    )?;
     assert_eq!(visit()?, "welcome 2\n");
     app.delete()?;
     cache.delete()

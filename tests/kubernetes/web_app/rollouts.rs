@@ -5,6 +5,7 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use quorate_testkit::Credentials;
 use quorate_testkit::Prometheus;
 use serde_json::{Value, json};
 
@@ -85,9 +86,13 @@ fn answering(status: &str) -> Value {
 fn check_strategy(app: &Resource, strategy: &str) -> Result<()> {
     let replace_pods = |spec: Value| {
         let service = format!("{}-web", app.name);
-        fails_no_request(&app.cluster, &service, &[("/?[1-20]", &[])], || {
-            wait_for_new_pods(app, || app.patch(&spec))
-        })
+        fails_no_request(
+            &app.cluster,
+            &service,
+            &Credentials::default(),
+            &[("/?[1-20]", &[])],
+            || wait_for_new_pods(app, || app.patch(&spec)),
+        )
     };
     app.wait_ready()?;
     replace_pods(
