@@ -1,7 +1,6 @@
 # A production Cache for sessions, queues and locks.
 # docs/kinds/cache/overview.md explains the choices. Replace the image, the storage class,
-# the bucket, the label, the clients and the sizes. Create these Secrets first:
-#   sessions-auth, with password
+# the bucket, the label, the clients and the sizes. Create this Secret first:
 #   s3-credentials, with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
 apiVersion: quorate.dev/v1alpha1
 kind: Cache
@@ -9,27 +8,18 @@ metadata:
   name: sessions
   labels: { team: shop }
 spec:
-  mode: Replicated
-  replicas: 2 # in addition to the primary
+  mode: Replicated # a primary and two replicas
   memory: 2Gi
-  eviction: NoEviction
-  replication: { acknowledge: Replica }
-  persistence: { appendFsync: Always } # the volume needs three times `memory`, plus 256Mi
+  persistence: { appendFsync: Always }
 
-  image: registry.example.com/quorate:0.6.0
+  image: registry.example.com/quorate:0.7.0
   inheritedMetadata: { labels: { team: shop } } # on every generated object
   resources:
     requests: { cpu: "1" } # the operator derives the memory
     limits: { memory: 3Gi }
-  storage:
-    size: 10Gi
-    storageClassName: encrypted-ssd
-    retention: { whenDeleted: Retain, whenScaled: Delete }
+  storage: { storageClassName: encrypted-ssd } # the operator derives the size
   pods: { spread: Required } # one node per member
 
-  tls: { issuer: Operator }
-  auth: { secretName: sessions-auth }
-  allowedHosts: []
   networkPolicy:
     clients:
       - podSelector: { matchLabels: { app: shop } }

@@ -21,7 +21,7 @@ spec:
         - { resource: Topic, name: totals, operations: [Read] }
         - { resource: Group, name: reports, operations: [Read] }
 
-  image: registry.example.com/quorate:0.6.0
+  image: registry.example.com/quorate:0.7.0
   inheritedMetadata: { labels: { team: shop } } # on every generated object
   resources:
     requests: { cpu: "1", memory: 4Gi }
@@ -29,9 +29,7 @@ spec:
   storage: { size: 200Gi, storageClassName: encrypted-ssd }
   pods: { spread: Required } # one node per member
 
-  tls: { issuer: Operator }
   auth: { usersSecretName: events-users, superUsers: ["User:admin"] }
-  allowedHosts: []
   networkPolicy:
     clients:
       - podSelector: { matchLabels: { app: shop } }

@@ -1,7 +1,6 @@
 # A production GeoStore in a Kubernetes cluster that spans two regions.
 # docs/kinds/geo-store/overview.md explains the choices. Replace the image, the storage class,
-# the bucket, the label, the clients and the sizes. Create these Secrets first:
-#   carts-auth, with password
+# the bucket, the label, the clients and the sizes. Create this Secret first:
 #   s3-credentials, with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
 apiVersion: quorate.dev/v1alpha1
 kind: GeoStore
@@ -13,9 +12,8 @@ spec:
   regions:
     - { name: eu, members: 3, nodeSelector: { topology.kubernetes.io/region: eu-central-1 } }
     - { name: us, members: 3, nodeSelector: { topology.kubernetes.io/region: us-east-1 } }
-  strictIsolation: true
 
-  image: registry.example.com/quorate:0.6.0
+  image: registry.example.com/quorate:0.7.0
   inheritedMetadata: { labels: { team: shop } } # on every generated object
   resources:
     requests: { cpu: "1", memory: 2Gi } # over half of it is cache
@@ -23,9 +21,6 @@ spec:
   storage: { size: 50Gi, storageClassName: encrypted-ssd }
   pods: { spread: Required } # one node per member
 
-  tls: { issuer: Operator }
-  auth: { secretName: carts-auth }
-  allowedHosts: []
   networkPolicy:
     clients:
       - podSelector: { matchLabels: { app: shop } }

@@ -1,6 +1,6 @@
 # A production JobQueue for two tenants that distrust each other.
 # docs/kinds/job-queue/overview.md explains the choices. Replace the image, the storage class,
-# the bucket, the label, the clients and the sizes. Create these Secrets first:
+# the bucket, the label, the clients and the sizes. Create this Secret first:
 #   s3-credentials, with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
 apiVersion: quorate.dev/v1alpha1
 kind: JobQueue
@@ -28,7 +28,7 @@ spec:
   files:
     s3: { bucket: my-job-files, region: eu-central-1, secretName: s3-credentials }
 
-  image: registry.example.com/quorate:0.6.0
+  image: registry.example.com/quorate:0.7.0
   inheritedMetadata: { labels: { team: shop } } # on every generated object
   resources:
     requests: { cpu: "1", memory: 1Gi }
@@ -36,8 +36,6 @@ spec:
   storage: { size: 20Gi, storageClassName: encrypted-ssd }
   pods: { spread: Required } # one node per member
 
-  tls: { issuer: Operator }
-  allowedHosts: []
   networkPolicy:
     clients:
       - podSelector: { matchLabels: { app: shop } }

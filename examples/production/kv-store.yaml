@@ -1,7 +1,6 @@
 # A production replacement for DynamoDB.
 # docs/kinds/kv-store/overview.md explains the choices. Replace the image, the storage class,
-# the bucket, the label, the clients and the sizes. Create these Secrets first:
-#   orders-auth, with password
+# the bucket, the label, the clients and the sizes. Create this Secret first:
 #   s3-credentials, with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
 apiVersion: quorate.dev/v1alpha1
 kind: KvStore
@@ -16,7 +15,7 @@ spec:
     strictValidation: true
     encryptedVolumes: true # only if the storage class encrypts
 
-  image: registry.example.com/quorate:0.6.0
+  image: registry.example.com/quorate:0.7.0
   inheritedMetadata: { labels: { team: shop } } # on every generated object
   resources:
     requests: { cpu: "2", memory: 2Gi }
@@ -24,9 +23,6 @@ spec:
   storage: { size: 100Gi, storageClassName: encrypted-ssd }
   pods: { spread: Required } # one node per member
 
-  tls: { issuer: Operator }
-  auth: { secretName: orders-auth }
-  allowedHosts: []
   networkPolicy:
     clients:
       - podSelector: { matchLabels: { app: shop } }

@@ -1,7 +1,6 @@
 # A production replacement for etcd.
 # docs/kinds/raft-cluster/overview.md explains the choices. Replace the image, the storage class,
-# the bucket, the label, the clients and the sizes. Create these Secrets first:
-#   config-auth, with password
+# the bucket, the label, the clients and the sizes. Create this Secret first:
 #   s3-credentials, with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
 apiVersion: quorate.dev/v1alpha1
 kind: RaftCluster
@@ -12,7 +11,7 @@ spec:
   members: 3
   etcd: {}
 
-  image: registry.example.com/quorate:0.6.0
+  image: registry.example.com/quorate:0.7.0
   inheritedMetadata: { labels: { team: shop } } # on every generated object
   resources:
     requests: { cpu: "1", memory: 1Gi }
@@ -20,9 +19,6 @@ spec:
   storage: { size: 20Gi, storageClassName: encrypted-ssd }
   pods: { spread: Required } # one node per member
 
-  tls: { issuer: Operator }
-  auth: { secretName: config-auth }
-  allowedHosts: []
   networkPolicy:
     clients:
       - podSelector: { matchLabels: { app: shop } }

@@ -1,7 +1,6 @@
 # A production RateLimiter whose members share their limits.
 # docs/kinds/rate-limiter/overview.md explains the choices. Replace the image, the storage class,
-# the label, the clients and the sizes. Create these Secrets first:
-#   limits-auth, with password
+# the label, the clients and the sizes.
 apiVersion: quorate.dev/v1alpha1
 kind: RateLimiter
 metadata:
@@ -21,20 +20,14 @@ spec:
       sharing: Owner
       onPartition: Deny
 
-  image: registry.example.com/quorate:0.6.0
+  image: registry.example.com/quorate:0.7.0
   inheritedMetadata: { labels: { team: shop } } # on every generated object
   resources:
     requests: { cpu: "1" } # the operator derives the memory
     limits: { memory: 512Mi }
-  storage:
-    size: 1Gi
-    storageClassName: encrypted-ssd
-    retention: { whenDeleted: Retain, whenScaled: Delete }
+  storage: { storageClassName: encrypted-ssd }
   pods: { spread: Required } # one node per member
 
-  tls: { issuer: Operator }
-  auth: { secretName: limits-auth }
-  allowedHosts: []
   networkPolicy:
     clients:
       - podSelector: { matchLabels: { app: shop } }

@@ -1,7 +1,6 @@
 # A production StreamProcessor on the CommitLog of commit-log.yaml.
 # docs/kinds/stream-processor/overview.md explains the choices. Replace the image, the storage class,
-# the bucket, the label, the clients and the sizes. Create these Secrets first:
-#   totals-auth, with password
+# the bucket, the label, the clients and the sizes. Create this Secret first:
 #   s3-credentials, with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
 apiVersion: quorate.dev/v1alpha1
 kind: StreamProcessor
@@ -11,7 +10,7 @@ metadata:
 spec:
   replicas: 3
   standbyCopies: 1
-  commitLog: { name: events, generateUser: true }
+  commitLog: { name: events }
   deadLetter: { topic: dead-letters }
   sql: |
     CREATE TABLE orders (
@@ -32,7 +31,7 @@ spec:
     FROM TABLE(TUMBLE(TABLE orders, DESCRIPTOR(ordered_at), INTERVAL '1' MINUTE))
     GROUP BY customer, window_start, window_end;
 
-  image: registry.example.com/quorate:0.6.0
+  image: registry.example.com/quorate:0.7.0
   inheritedMetadata: { labels: { team: shop } } # on every generated object
   resources:
     requests: { cpu: "1", memory: 1Gi }
@@ -40,9 +39,6 @@ spec:
   storage: { size: 50Gi, storageClassName: encrypted-ssd }
   pods: { spread: Required } # one node per member
 
-  tls: { issuer: Operator }
-  auth: { secretName: totals-auth }
-  allowedHosts: []
   networkPolicy:
     clients:
       - podSelector: { matchLabels: { app: shop } }

@@ -1,7 +1,8 @@
 //! Tests the quick starts in `docs/kinds`: runs each page's shell blocks as written, in an empty folder.
 //!
 //! The first block starts `quorate up`. The other blocks run in a second shell once the resource is ready, unless they
-//! follow a `<!-- not run: REASON -->` line. A command that ends in `# prints: TEXT` must print that text.
+//! follow a `<!-- not run: REASON -->` line. A command that ends in `# prints: TEXT` must print that text. The commands after
+//! `quorate connect ... --shell` run in that shell, up to `exit`.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
@@ -61,7 +62,13 @@ pub fn run(page: &str, path: &OsStr) -> Result<()> {
     // With a trap, the shell outlives Ctrl-C and exits with the status of `quorate up`.
     let mut up = Shell::start(home.path(), "up", path, &format!("trap : INT\n{up}"))?;
     up.wait_for_output(" is ready after ")?;
-    Shell::start(home.path(), "clients", path, &with_checks(&clients))?.wait()?;
+    Shell::start(
+        home.path(),
+        "clients",
+        path,
+        &with_shell(&with_checks(&clients)),
+    )?
+    .wait()?;
     up.signal(Signal::INT)?;
     up.wait()
 }
@@ -90,6 +97,21 @@ fn with_checks(script: &str) -> String {
     lines.collect()
 }
 
+/// The script, with the commands that a user types into the shell of `quorate connect` passed to it.
+fn with_shell(script: &str) -> String {
+    let Some((before, rest)) = script.split_once(" --shell\n") else {
+        return script.to_owned();
+    };
+    let (before, connect) = before.rsplit_once('\n').unwrap_or(("", before));
+    let (typed, after) = rest.split_once("\nexit\n").unwrap_or((rest, ""));
+    // In a function, no command can read the later ones as its input.
+    format!(
+        "{before}\ntyped() {{\n{typed}\n}}\nexport -f typed\n\
+         {connect} --shell <<<'set -euxo pipefail; typed </dev/null'\n{}",
+        with_shell(after)
+    )
+}
+
 /// A bash script in its own process group, like a job in a terminal. Dropping it stops the group.
 struct Shell {
     child: Child,
@@ -108,6 +130,7 @@ impl Shell {
             .env_clear()
             .env("HOME", home)
             .env("PATH", path)
+            .env("SHELL", "/bin/bash")
             .process_group(0)
             .stdin(Stdio::null())
             .stdout(output.try_clone()?)
@@ -175,4 +198,12 @@ fn a_quick_start_that_fails_or_prints_something_else_is_detected() {
     assert!(outcome("echo hello # prints: goodbye").is_err());
     assert!(outcome("false\necho hello # prints: hello").is_err());
     assert!(outcome("echo hello").is_err());
+    let connected = |typed| {
+        outcome(&format!(
+            "open() {{ URL=inner $SHELL; }}\nopen --shell\n{typed}"
+        ))
+    };
+    connected("echo $URL # prints: inner\nexit\necho ${URL-outer} # prints: outer").unwrap();
+    assert!(connected("false\necho hello # prints: hello").is_err());
+    assert!(connected("echo hello # prints: goodbye").is_err());
 }

@@ -7,5 +7,3 @@ metadata:
     quorate.dev/adopt-claims: "true"
 spec:
   members: 3
-  rollout:
-    rollback: Automatic

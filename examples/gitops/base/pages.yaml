@@ -2,7 +2,8 @@ apiVersion: quorate.dev/v1alpha1
 kind: Cache
 metadata:
   name: pages
+  annotations:
+    quorate.dev/adopt-claims: "true"
 spec:
   memory: 128Mi
-  rollout:
-    rollback: Automatic
+  eviction: S3Fifo

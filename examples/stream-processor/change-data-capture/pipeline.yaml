@@ -34,7 +34,6 @@ spec:
   replicas: 3
   commitLog:
     name: changes
-    generateUser: true
   sql: |
     -- With a primary key, an event that Debezium sends twice counts once.
     CREATE TABLE customers (

@@ -55,7 +55,8 @@ add_orders 1 2000
 quorate apply -f "$example/pipeline.yaml" >/dev/null
 quorate wait commitlog/changes --for=condition=Ready --timeout=180s >/dev/null
 BOOTSTRAP_SERVERS=$(quorate get commitlog changes -o jsonpath='{.status.endpoints.service[0]}' | sed 's|.*//||')
-export BOOTSTRAP_SERVERS
+quorate get configmap changes-clg-ca -o jsonpath='{.data.ca\.crt}' >ca.crt
+export BOOTSTRAP_SERVERS KAFKA_CA_FILE=$PWD/ca.crt
 mkdir plugins
 cp -r "$DEBEZIUM" plugins/debezium
 { sed "s/:8083/:$(free_port)/" "$example/worker.properties" && echo "plugin.path=$PWD/plugins" &&

@@ -15,15 +15,14 @@ use crate::test_lock::{lock_machine, quorate};
 #[test]
 fn a_command_runs_with_its_variables_and_follows_their_changes() -> Result<()> {
     quorate_requirements::require!(REDIS_TOOLS);
-    let mut host = LocalHost::start("WebApp")?;
+    let mut host = LocalHost::start_secure("WebApp")?;
     let set_greeting = |host: &LocalHost, text: &str| {
         host.apply_document(json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": "texts" }, "data": { "GREETING": text } }))
     };
     set_greeting(&host, "hello")?;
-    host.apply_document(json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "login" }, "stringData": { "password": "secret" } }))?;
     host.apply_document(json!({
         "apiVersion": "quorate.dev/v1alpha1", "kind": "Cache", "metadata": { "name": "sessions" },
-        "spec": { "memory": "64Mi", "tls": { "issuer": "Operator" }, "auth": { "secretName": "login" } },
+        "spec": { "memory": "64Mi" },
     }))?;
     host.apply(json!({ "command": ["no-such-program"] }))?;
     host.up

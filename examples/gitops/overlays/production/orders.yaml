@@ -9,8 +9,6 @@ spec:
   image: quorate.local/quorate:dev
   storage:
     size: 20Gi
-  tls:
-    issuer: Operator
   pods:
     spread: Required
   rollout:

@@ -8,7 +8,5 @@ spec:
   mode: Cluster
   shards: 1
   replicas: 2
-  tls:
-    issuer: Operator
   pods:
     spread: Required

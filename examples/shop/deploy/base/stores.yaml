@@ -4,7 +4,6 @@ kind: Cache
 metadata: { name: sessions }
 spec:
   memory: 64Mi
-  eviction: NoEviction
 ---
 apiVersion: quorate.dev/v1alpha1
 kind: KvStore
@@ -17,8 +16,6 @@ kind: CommitLog
 metadata: { name: events }
 spec:
   brokers: 1
-  tls: { issuer: Operator }
-  auth: { usersSecretName: events, superUsers: ["User:admin"] }
   declaredTopics:
     - { name: orders, partitions: 4 }
     - { name: totals, partitions: 4, configs: { cleanup.policy: compact } }
@@ -28,7 +25,7 @@ kind: StreamProcessor
 metadata: { name: totals }
 spec:
   replicas: 1
-  commitLog: { name: events, generateUser: true }
+  commitLog: { name: events }
   sql: |
     CREATE TABLE orders (customer STRING, cents BIGINT)
     WITH ('connector' = 'kafka', 'topic' = 'orders', 'format' = 'json', 'scan.startup.mode' = 'earliest-offset');

@@ -1,21 +1,16 @@
-# What the chart's guardrails require. Create the Secrets first, as the tutorial shows.
+# What the chart's guardrails require.
 apiVersion: quorate.dev/v1alpha1
 kind: Cache
 metadata: { name: sessions }
 spec:
   image: registry.example.com/quorate:1.0
-  tls: { issuer: Operator }
-  auth: { secretName: sessions }
   mode: Cluster
-  replicas: 2
 ---
 apiVersion: quorate.dev/v1alpha1
 kind: KvStore
 metadata: { name: orders }
 spec:
   image: registry.example.com/quorate:1.0
-  tls: { issuer: Operator }
-  auth: { secretName: orders }
   backup: { schedule: "@daily", volume: { claimName: backups, prefix: orders } }
 ---
 apiVersion: quorate.dev/v1alpha1
@@ -31,8 +26,6 @@ kind: StreamProcessor
 metadata: { name: totals }
 spec:
   image: registry.example.com/quorate:1.0
-  tls: { issuer: Operator }
-  auth: { secretName: totals }
   backup: { schedule: "@daily", volume: { claimName: backups, prefix: totals } }
   replicas: 3
 ---
@@ -41,7 +34,6 @@ kind: JobQueue
 metadata: { name: invoices }
 spec:
   image: registry.example.com/quorate:1.0
-  tls: { issuer: Operator }
   backup: { schedule: "@daily", volume: { claimName: backups, prefix: invoices } }
   replicas: 3
 ---
@@ -50,7 +42,5 @@ kind: RateLimiter
 metadata: { name: limits }
 spec:
   image: registry.example.com/quorate:1.0
-  tls: { issuer: Operator }
-  auth: { secretName: limits }
   mode: Cluster
   replicas: 3

@@ -1,6 +1,6 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: shop-staging
-resources: [../base, users.yaml]
+resources: [../base]
 patches:
   - path: shop.yaml
