@@ -252,7 +252,7 @@ fn the_status_shows_each_region_and_the_largest_divergence() {
     assert_eq!(json!(columns), json!(["1/2", "5/6", "12s", true]));
     let us = json!({
         "name": "us", "ringMembers": 3, "replicas": 3, "readyReplicas": 2, "divergenceMs": 12_345,
-        "endpoints": ["http://127.0.0.4:8082", "http://127.0.0.5:8082"],
+        "endpoints": ["https://127.0.0.4:8082", "https://127.0.0.5:8082"],
     });
     assert_eq!(status["regions"][1], us);
     assert_eq!(status["regions"][0]["divergenceMs"], 0);
