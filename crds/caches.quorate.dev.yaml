@@ -83,7 +83,7 @@ spec:
                 description: |-
                   Additional HTTP `Host` names accepted without TLS, such as store.example.com or *.example.com. The names of the pod
                   and the client Service, IP addresses and `localhost` are always accepted. Other names get 403, which prevents DNS
-                  rebinding. gRPC is exempt. Where the kind's example sets this field, omitting it turns the check off.
+                  rebinding. gRPC is exempt.
                 items:
                   maxLength: 253
                   type: string
@@ -119,23 +119,30 @@ spec:
                 type: boolean
               auth:
                 description: >-
-                  The password that clients must send with `AUTH`. Without it or `acl`, every
-                  client has full access.
-                nullable: true
+                  The password that clients must send with `AUTH`. By default the operator
+                  generates it.
                 properties:
+                  anonymous:
+                    description: >-
+                      If true, there is no password, and every client that reaches a member has full
+                      access.
+                    type: boolean
                   secretName:
-                    description: A Secret with the key `password`. Members reload it when it changes.
+                    description: >-
+                      Your own Secret with the key `password`, instead of the generated
+                      `NAME-TAG-auth`. Members reload it when it changes.
                     maxLength: 253
                     minLength: 1
+                    nullable: true
                     type: string
-                required:
-                - secretName
                 type: object
                 x-kubernetes-validations:
                 - message: >-
                     auth.secretName must be the name of a Secret in the same namespace, with the
                     key password
-                  rule: self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+                  rule: "!has(self.secretName) || self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')"
+                - message: auth.anonymous cannot be combined with auth.secretName; remove one
+                  rule: "!has(self.secretName) || !has(self.anonymous) || !self.anonymous"
               backup:
                 description: >-
                   Scheduled and on-demand backups. They need `persistence`, and in mode
@@ -239,10 +246,9 @@ spec:
                     - message: an object store needs secretName or workloadIdentity
                       rule: has(self.secretName) || has(self.workloadIdentity)
                   keep:
-                    default: 7
                     description: >-
                       How many good backups of this resource are kept. Suspect ones and those that
-                      failed verification do not count.
+                      failed verification do not count. Defaults to `7`.
                     format: int32
                     maximum: 200.0
                     minimum: 1.0
@@ -337,8 +343,9 @@ spec:
                 nullable: true
                 type: integer
               eviction:
-                default: S3Fifo
-                description: The eviction policy.
+                description: >-
+                  The eviction policy. By default nothing is evicted, and writes are refused at
+                  the memory limit. Defaults to `NoEviction`.
                 enum:
                 - S3Fifo
                 - Lru
@@ -489,10 +496,9 @@ spec:
                   rule: >-
                     self.filter.matches('^([a-zA-Z0-9_:]+=)?(off|error|warn|info|debug|trace)(,([a-zA-Z0-9_:]+=)?(off|error|warn|info|debug|trace))*$')
               memory:
-                default: 256Mi
                 description: |-
-                  Memory limit of each member, including all overhead. At the limit, keys are evicted according to `eviction`. The pod
-                  requests an eighth more, plus 64Mi, for the process itself.
+                  Memory limit of each member, including all overhead. `eviction` says what happens at the limit. The pod
+                  requests an eighth more, plus 64Mi, for the process itself. Defaults to `256Mi`.
                 maxLength: 24
                 type: string
                 x-kubernetes-validations:
@@ -524,14 +530,14 @@ spec:
                 type: object
               networkPolicy:
                 description: >-
-                  The generated NetworkPolicy. By default it admits all clients and does not
-                  restrict egress.
+                  The generated NetworkPolicy. By default it admits all clients, unless another
+                  policy isolates the pods, and does not restrict egress.
                 nullable: true
                 properties:
                   clients:
                     description: >-
                       The NetworkPolicy peers that may reach the client and health ports. Absent
-                      admits all, and an empty list none.
+                      admits all unless another policy isolates the pods, and an empty list admits none.
                     items:
                       properties:
                         ipBlock:
@@ -815,7 +821,9 @@ spec:
                   a changed password on to clients.
                 type: boolean
               persistence:
-                description: Keeps the keys on each member's volume, so that they survive restarts.
+                description: >-
+                  How the keys are kept on each member's volume. By default there are snapshots,
+                  and a log that is synced every second.
                 nullable: true
                 properties:
                   appendFsync:
@@ -825,6 +833,14 @@ spec:
                     - Always
                     nullable: true
                     type: string
+                  appendOnly:
+                    default: true
+                    description: If false, there is no log, only snapshots. It is for mode `Standalone`.
+                    type: boolean
+                  enabled:
+                    default: true
+                    description: "If false, the cache is volatile: its keys are only in memory, and a restart loses those that no replica has."
+                    type: boolean
                   intervalSeconds:
                     default: 300
                     description: |-
@@ -836,6 +852,9 @@ spec:
                     - message: "persistence.intervalSeconds must be at least 1: it is the time between two snapshots"
                       rule: self >= 1
                 type: object
+                x-kubernetes-validations:
+                - message: "persistence.appendFsync is for the log, which enabled or appendOnly turns off: remove one of them"
+                  rule: "!has(self.appendFsync) || self.enabled && self.appendOnly"
               podOverrides:
                 description: |-
                   A partial PodTemplateSpec, merged last, for settings that `pods` lacks. The container is named `member`. Overrides of
@@ -932,26 +951,25 @@ spec:
                 - message: pods.imagePullSecrets must be names of Secrets in the same namespace
                   rule: "!has(self.imagePullSecrets) || self.imagePullSecrets.all(name, name.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$'))"
               replicas:
-                default: 1
                 description: |-
                   Number of replicas per shard, in addition to the primary, in the modes `Replicated` (at
-                  least 2) and `Cluster`. One is promoted when the primary fails.
+                  least 2) and `Cluster`. One is promoted when the primary fails. Defaults to 2, so that a restart refuses no write.
                 format: int32
+                nullable: true
                 type: integer
                 x-kubernetes-validations:
                 - message: "replicas must be 0 to 5: each holds a full copy of its shard"
                   rule: self >= 0 && self <= 5
               replication:
-                default:
-                  acknowledge: Primary
+                default: {}
                 description: When a write is acknowledged, in the modes `Replicated` and `Cluster`.
                 properties:
                   acknowledge:
-                    default: Primary
                     description: Which members must have a write before it is acknowledged.
                     enum:
                     - Primary
                     - Replica
+                    nullable: true
                     type: string
                 type: object
               resources:
@@ -1173,7 +1191,9 @@ spec:
                 - message: restoreFrom needs exactly one of s3, gcs, azure and volume
                   rule: "(has(self.s3) ? 1 : 0) + (has(self.gcs) ? 1 : 0) + (has(self.azure) ? 1 : 0) + (has(self.volume) ? 1 : 0) == 1"
               rollout:
-                description: Canary steps and rollback policy. If absent, members are updated one at a time.
+                description: >-
+                  Canary steps and rollback policy. If absent, members are updated one at a time,
+                  and a failed revision is rolled back.
                 nullable: true
                 properties:
                   rollback:
@@ -1251,12 +1271,16 @@ spec:
                     - LoadBalancer
                     type: string
                 type: object
+              sharding:
+                description: Who assigns keys to independent members.
+                enum:
+                - Client
+                nullable: true
+                type: string
               shards:
-                default: 1
                 description: |-
-                  Number of shards. In mode `Standalone` each shard is an independent cache: with more than one, clients that shard keys
-                  themselves (a proxy, a hash ring) address the pods directly and cannot use the client Service. In mode `Cluster` a change
-                  migrates slots online.
+                  Number of shards. In mode `Cluster` a change migrates slots online. In mode `Standalone` each shard is an independent
+                  cache, and more than one needs `sharding`. Defaults to `1`.
                 format: int32
                 type: integer
                 x-kubernetes-validations:
@@ -1352,13 +1376,11 @@ spec:
               storage:
                 default:
                   retention:
-                    whenDeleted: Delete
-                    whenScaled: Delete
-                  size: 1Gi
+                    whenDeleted: Retain
+                    whenScaled: Retain
                 description: |-
                   The volume of each member, for the cluster map, the tier, the snapshots and the log. A
-                  standalone member has one only with `tier` or `persistence`.
-                  The defaults of its fields depend on whether `storage` is stated, so state `size` and `retention` together.
+                  standalone member has none if it is volatile and has no `tier`.
                 properties:
                   retention:
                     default:
@@ -1384,8 +1406,9 @@ spec:
                         type: string
                     type: object
                   size:
-                    default: 10Gi
-                    description: Size of each member's volume. It can be lowered only to `status.storageSize`.
+                    description: |-
+                      Size of each member's volume. By default it is twice what a member needs, in whole Gi, and the volumes are expanded only
+                      when the need outgrows them. It can be lowered only to `status.storageSize`.
                     maxLength: 24
                     type: string
                   storageClassName:
@@ -1398,9 +1421,9 @@ spec:
                 type: object
                 x-kubernetes-validations:
                 - message: "storage.size must be a quantity with a valid unit (Mi, Gi, Ti, M, G or T): write 10Gi, not 10gb or 10GB"
-                  rule: isQuantity(self.size)
+                  rule: "!has(self.size) || isQuantity(self.size)"
                 - message: "storage.size must be a quantity of at least 512Mi, such as 10Gi: the log, a snapshot and the free-space reserve must fit"
-                  rule: "!isQuantity(self.size) || quantity(self.size).compareTo(quantity('512Mi')) >= 0"
+                  rule: "!has(self.size) || !isQuantity(self.size) || quantity(self.size).compareTo(quantity('512Mi')) >= 0"
                 - message: >-
                     storage.storageClassName must be the name of a StorageClass; leave it out for
                     the cluster's default class
@@ -1426,8 +1449,7 @@ spec:
                 - size
                 type: object
               tls:
-                description: TLS certificates. If set, clients must use TLS.
-                nullable: true
+                description: TLS certificates. By default the operator issues them, and clients must use TLS.
                 properties:
                   allowedPeers:
                     description: >-
@@ -1480,6 +1502,15 @@ spec:
                     required:
                     - issuerRef
                     type: object
+                  clients:
+                    default: Tls
+                    description: >-
+                      Whether the client ports use TLS. Members always use mutual TLS with each other
+                      and with the operator.
+                    enum:
+                    - Tls
+                    - Plaintext
+                    type: string
                   issuer:
                     description: A built-in issuer.
                     enum:
@@ -1509,12 +1540,12 @@ spec:
                     tls.secretName must be the name of a Secret in the same namespace, with the
                     keys tls.crt, tls.key and ca.crt
                   rule: "!has(self.secretName) || self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')"
-                - message: "tls needs exactly one of secretName, issuer and certManager; the simplest is issuer: Operator"
-                  rule: "[has(self.secretName), has(self.issuer), has(self.certManager)].exists_one(given, given)"
-                - message: "tls: altNames and lifetimeSeconds need issuer or certManager, and caLifetimeSeconds needs issuer"
+                - message: tls takes only one of secretName, issuer and certManager
+                  rule: "[has(self.secretName), has(self.issuer), has(self.certManager)].filter(given, given).size() <= 1"
+                - message: "tls: altNames and lifetimeSeconds do not apply to secretName, and caLifetimeSeconds applies only to the operator's CA"
                   rule: >-
                     (!has(self.secretName) || !has(self.altNames) && !has(self.lifetimeSeconds)) &&
-                    (has(self.issuer) || !has(self.caLifetimeSeconds))
+                    (!has(self.caLifetimeSeconds) || !has(self.secretName) && !has(self.certManager))
               tracing:
                 description: OpenTelemetry trace export. Off if absent.
                 nullable: true
@@ -1571,33 +1602,42 @@ spec:
             type: object
             x-kubernetes-validations:
             - message: "memory must hold 4 values of limits.maxValueBytes, or one value could evict all others: raise memory or lower the limit"
-              rule: "!isQuantity(self.memory) || quantity(self.memory).compareTo(quantity('32Mi')) < 0 || quantity(self.memory).asApproximateFloat() >= 4.0 * double(self.limits.maxValueBytes)"
+              rule: "!isQuantity((has(self.memory) ? self.memory : \"256Mi\")) || quantity((has(self.memory) ? self.memory : \"256Mi\")).compareTo(quantity('32Mi')) < 0 || quantity((has(self.memory) ? self.memory : \"256Mi\")).asApproximateFloat() >= 4.0 * double(self.limits.maxValueBytes)"
             - message: "shards times (1 + replicas) must be at least 3 in mode Cluster: failover needs a majority of the first three members"
-              rule: self.mode != 'Cluster' || self.shards * (1 + self.replicas) >= 3
+              rule: "self.mode != 'Cluster' || !has(self.replicas) || (has(self.shards) ? self.shards : 1) * (1 + self.replicas) >= 3"
             - message: "replication.acknowledge can be Replica only with replicas: raise replicas, or let the primary acknowledge"
-              rule: self.replication.acknowledge != 'Replica' || self.replicas > 0
+              rule: "!has(self.replication.acknowledge) || self.replication.acknowledge != 'Replica' || !has(self.replicas) || self.replicas > 0"
             - message: "replicas and replication are for mode Cluster or Replicated: set mode, or omit them"
               rule: >-
-                self.mode != 'Standalone' || self.replicas <= 1 && self.replication.acknowledge
-                == 'Primary'
+                self.mode != 'Standalone' || (!has(self.replicas) || self.replicas <= 1) &&
+                (!has(self.replication.acknowledge) || self.replication.acknowledge == 'Primary')
+            - message: "shards above 1 in mode Standalone are independent caches without a shared address: add sharding: Client if your clients choose the member for each key, or create a cache in mode Cluster"
+              rule: "self.mode != 'Standalone' || (has(self.shards) ? self.shards : 1) <= 1 || has(self.sharding)"
+            - message: "sharding is for mode Standalone: omit it"
+              rule: self.mode == 'Standalone' || !has(self.sharding)
             - message: "mode cannot change, except from Standalone with one shard to Replicated: create a new cache and fill it"
-              rule: >-
-                self.mode == oldSelf.mode || self.mode == 'Replicated' && oldSelf.mode ==
-                'Standalone' && oldSelf.shards == 1
+              rule: "self.mode == oldSelf.mode || self.mode == 'Replicated' && oldSelf.mode == 'Standalone' && (has(oldSelf.shards) ? oldSelf.shards : 1) == 1"
             - message: "tier or persistence must stay in mode Standalone, because the volume cannot be removed: create a new cache"
               rule: >-
-                self.mode != 'Standalone' || has(self.tier) || has(self.persistence) ||
-                !has(oldSelf.tier) && !has(oldSelf.persistence)
-            - message: "tier holds evicted values, and eviction is NoEviction: choose another policy, or remove tier"
-              rule: "!has(self.tier) || self.eviction != 'NoEviction'"
+                self.mode != 'Standalone' || has(self.tier) || !has(self.persistence) ||
+                self.persistence.enabled || !has(oldSelf.tier) && !(has(oldSelf.persistence) &&
+                oldSelf.persistence.enabled)
+            - message: "tier holds evicted values, and by default nothing is evicted: add eviction: S3Fifo or another policy, or remove tier"
+              rule: "!has(self.tier) || (has(self.eviction) ? self.eviction : \"NoEviction\") != 'NoEviction'"
             - message: "eviction VolatileTtl moves no values to the tier: choose another policy, or remove tier"
-              rule: "!has(self.tier) || self.eviction != 'VolatileTtl'"
-            - message: "persistence cannot be removed in mode Replicated or Cluster: keep it, or create a new cache"
-              rule: self.mode == 'Standalone' || has(self.persistence) || !has(oldSelf.persistence)
+              rule: "!has(self.tier) || (has(self.eviction) ? self.eviction : \"NoEviction\") != 'VolatileTtl'"
+            - message: "persistence cannot be turned off in mode Replicated or Cluster: keep it, or create a new cache"
+              rule: >-
+                self.mode == 'Standalone' || !has(self.persistence) || self.persistence.enabled
+                || !(has(oldSelf.persistence) && oldSelf.persistence.enabled)
+            - message: "persistence.appendOnly can be false only in mode Standalone: omit it"
+              rule: >-
+                self.mode == 'Standalone' || !has(self.persistence) ||
+                self.persistence.appendOnly
             - message: "shards must be 1 in mode Replicated: change spec.replicas for more members, or use mode Cluster"
-              rule: self.mode != 'Replicated' || self.shards == 1
+              rule: "self.mode != 'Replicated' || (has(self.shards) ? self.shards : 1) == 1"
             - message: "replicas must be at least 2 in mode Replicated: failover needs a majority of three members"
-              rule: self.mode != 'Replicated' || self.replicas >= 2
+              rule: self.mode != 'Replicated' || !has(self.replicas) || self.replicas >= 2
             - message: "sentinelMasterName is for mode Replicated: set mode, or omit it"
               rule: self.mode == 'Replicated' || !has(self.sentinelMasterName)
             - message: "anonymousSentinel is for mode Replicated: set mode, or omit it"
@@ -1607,11 +1647,11 @@ spec:
             - message: >-
                 persistence.appendFsync Always needs replication.acknowledge Replica, or a
                 failover would lose synced writes
-              rule: "!has(self.persistence) || !has(self.persistence.appendFsync) || self.persistence.appendFsync != 'Always' || self.mode == 'Standalone' || self.replicas == 0 || self.replication.acknowledge == 'Replica'"
-            - message: "backup needs persistence, and one shard unless mode is Cluster: add persistence: {}"
-              rule: "!has(self.backup) || has(self.persistence) && (self.mode == 'Cluster' || self.shards == 1)"
-            - message: "restoreFrom needs persistence, and one shard unless mode is Cluster: add persistence: {}"
-              rule: "!has(self.restoreFrom) || has(self.persistence) && (self.mode == 'Cluster' || self.shards == 1)"
+              rule: "!has(self.persistence) || !has(self.persistence.appendFsync) || self.persistence.appendFsync != 'Always' || self.mode == 'Standalone' || has(self.replicas) && self.replicas == 0 || !has(self.replication.acknowledge) || self.replication.acknowledge == 'Replica'"
+            - message: backup needs persistence, and one shard unless mode is Cluster
+              rule: "!has(self.backup) || (!has(self.persistence) || self.persistence.enabled) && (self.mode == 'Cluster' || (has(self.shards) ? self.shards : 1) == 1)"
+            - message: restoreFrom needs persistence, and one shard unless mode is Cluster
+              rule: "!has(self.restoreFrom) || (!has(self.persistence) || self.persistence.enabled) && (self.mode == 'Cluster' || (has(self.shards) ? self.shards : 1) == 1)"
             - message: "restoreFrom cannot be added to an existing resource: create a new one from the backup"
               rule: "!has(self.restoreFrom) || has(oldSelf.restoreFrom)"
           status:
@@ -2012,6 +2052,37 @@ spec:
                 default: false
                 description: Whether any member accepts plaintext on a port other than the health port.
                 type: boolean
+              lossyFailovers:
+                description: "The latest unplanned failover of each shard with `acknowledge: Primary`. It may have lost acknowledged writes."
+                items:
+                  description: A primary was replaced before it could send its latest writes to a replica.
+                  properties:
+                    epoch:
+                      description: The shard's epoch that the failover started.
+                      format: int64
+                      type: integer
+                    from:
+                      description: The pod that failed.
+                      type: string
+                    shard:
+                      description: The shard's number.
+                      format: int32
+                      type: integer
+                    time:
+                      description: When the operator noticed it.
+                      format: date-time
+                      type: string
+                    to:
+                      description: The pod that was promoted.
+                      type: string
+                  required:
+                  - epoch
+                  - from
+                  - shard
+                  - time
+                  - to
+                  type: object
+                type: array
               members:
                 default: []
                 description: The status that each member reports.
@@ -2178,7 +2249,7 @@ spec:
                 nullable: true
                 properties:
                   progress:
-                    description: Canary progress, if `spec.rollout` is set.
+                    description: The phase and the canary step.
                     nullable: true
                     properties:
                       ails:
@@ -2354,7 +2425,9 @@ spec:
                 nullable: true
                 properties:
                   active:
-                    description: What members and bindings connect with. Absent for plaintext.
+                    description: >-
+                      What members and bindings connect with. Absent while members from before 0.7.0
+                      have no certificate.
                     nullable: true
                     properties:
                       secretName:
@@ -2368,7 +2441,7 @@ spec:
                     - spec
                     type: object
                   phase:
-                    description: A phase of turning TLS on or off, or of changing the issuer.
+                    description: A phase of changing the issuer, or the clients' transport.
                     enum:
                     - Preparing
                     - Accepting
@@ -2377,7 +2450,7 @@ spec:
                     nullable: true
                     type: string
                   standby:
-                    description: "The other side of a change: the next until `Switching`, then the previous. Absent for plaintext."
+                    description: "The other side of a change: the next until `Switching`, then the previous."
                     nullable: true
                     properties:
                       secretName:
@@ -2494,7 +2567,7 @@ spec:
         type: object
         x-kubernetes-validations:
         - message: "storage.size can only grow, or go back to status.storageSize, which the volumes have reached: to have smaller volumes, create a new cluster and copy the data"
-          rule: "!isQuantity(self.spec.storage.size) || !isQuantity(oldSelf.spec.storage.size) || quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || has(oldSelf.status) && has(oldSelf.status.storageSize) && isQuantity(oldSelf.status.storageSize) && quantity(self.spec.storage.size).compareTo(quantity(oldSelf.status.storageSize)) >= 0"
+          rule: "!has(self.spec.storage.size) || !isQuantity(self.spec.storage.size) || (has(oldSelf.status) && has(oldSelf.status.storageSize) && isQuantity(oldSelf.status.storageSize) ? quantity(self.spec.storage.size).compareTo(quantity(oldSelf.status.storageSize)) >= 0 : !has(oldSelf.spec.storage.size)) || has(oldSelf.spec.storage.size) && (!isQuantity(oldSelf.spec.storage.size) || quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0)"
         - message: "metadata.name must be a DNS label of at most 40 characters that begins with a letter: pods and Services carry it with a suffix"
           rule: >-
             size(self.metadata.name) <= 40 &&

@@ -63,7 +63,7 @@ spec:
                 description: |-
                   Additional HTTP `Host` names accepted without TLS, such as store.example.com or *.example.com. The names of the pod
                   and the client Service, IP addresses and `localhost` are always accepted. Other names get 403, which prevents DNS
-                  rebinding. gRPC is exempt. Where the kind's example sets this field, omitting it turns the check off.
+                  rebinding. gRPC is exempt.
                 items:
                   maxLength: 253
                   type: string
@@ -92,14 +92,20 @@ spec:
                     self.all(origin,
                     origin.matches('^https?://([*][.])?[a-z0-9]([-a-z0-9._]*[a-z0-9])?(:[1-9][0-9]{0,4})?$'))
               auth:
-                description: If set, clients must authenticate, and ACLs decide what they may do.
-                nullable: true
+                description: |-
+                  How clients authenticate. By default the operator generates the super user `admin`, and the user `app` for the
+                  binding. ACLs decide what a user may do.
                 properties:
                   allowEveryoneIfNoAclFound:
                     default: false
                     description: >-
                       Whether every authenticated user may use a resource that has no ACL, including
                       the cluster itself.
+                    type: boolean
+                  anonymous:
+                    description: >-
+                      If true, clients do not log in, and every client that reaches a broker has full
+                      access.
                     type: boolean
                   clientCaSecretName:
                     description: |-
@@ -111,7 +117,7 @@ spec:
                   oauth:
                     description: >-
                       If set, Kafka clients may also log in with an issuer's tokens, through SASL
-                      OAUTHBEARER. Needs `tls`.
+                      OAUTHBEARER. Needs TLS.
                     nullable: true
                     properties:
                       audience:
@@ -150,25 +156,25 @@ spec:
                     - jwksUrl
                     type: object
                   superUsers:
-                    description: Principals that ACLs do not restrict, such as `User:admin` or `User:CN=admin`.
+                    description: >-
+                      Principals that ACLs do not restrict, such as `User:admin` or `User:CN=admin`.
+                      The generated `admin` is always one.
                     items:
                       maxLength: 1024
                       type: string
                     maxItems: 64
                     type: array
                   usersSecretName:
-                    description: >-
-                      A Secret whose keys are user names and whose values are passwords, for SASL and
-                      HTTP. Changes need no restart.
+                    description: |-
+                      A Secret whose keys are user names and whose values are passwords, for SASL and HTTP. Changes need no restart. Without it
+                      and `clientCaSecretName`, the operator generates the Secret `NAME-clg-auth` with the users `admin` and `app`.
                     maxLength: 253
                     nullable: true
                     type: string
-                required:
-                - superUsers
                 type: object
                 x-kubernetes-validations:
-                - message: auth needs usersSecretName, clientCaSecretName or both
-                  rule: has(self.usersSecretName) || has(self.clientCaSecretName)
+                - message: auth.anonymous cannot be combined with other fields of auth
+                  rule: "!has(self.anonymous) || !self.anonymous || !has(self.usersSecretName) && !has(self.clientCaSecretName) && !has(self.oauth) && !has(self.superUsers) && !self.allowEveryoneIfNoAclFound"
                 - message: >-
                     auth.usersSecretName and auth.clientCaSecretName must be names of Secrets in
                     the same namespace
@@ -177,11 +183,9 @@ spec:
                     self.usersSecretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')) && (!has(self.clientCaSecretName) ||
                     self.clientCaSecretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$'))
                 - message: >-
-                    auth.superUsers needs at least one principal, each like User:admin and without
-                    a semicolon
-                  rule: >-
-                    size(self.superUsers) > 0 && self.superUsers.all(name,
-                    name.matches('^User:[^;]+$'))
+                    auth.superUsers needs at least one principal if you name a Secret, each like
+                    User:admin and without a semicolon
+                  rule: "has(self.superUsers) ? size(self.superUsers) > 0 && self.superUsers.all(name, name.matches('^User:[^;]+$')) : !has(self.usersSecretName) && !has(self.clientCaSecretName)"
               backup:
                 description: Scheduled and on-demand backups. They are incremental.
                 nullable: true
@@ -283,10 +287,9 @@ spec:
                     - message: an object store needs secretName or workloadIdentity
                       rule: has(self.secretName) || has(self.workloadIdentity)
                   keep:
-                    default: 7
                     description: >-
                       How many good backups of this resource are kept. Suspect ones and those that
-                      failed verification do not count.
+                      failed verification do not count. Defaults to `7`.
                     format: int32
                     maximum: 200.0
                     minimum: 1.0
@@ -553,8 +556,8 @@ spec:
                       allowUnauthenticated:
                         default: false
                         description: >-
-                          Allows this listener without `auth`. Every client that reaches it then has full
-                          access.
+                          Allows this listener with `auth.anonymous`. Every client that reaches it then
+                          has full access.
                         type: boolean
                       annotations:
                         additionalProperties:
@@ -620,14 +623,14 @@ spec:
                 type: object
               networkPolicy:
                 description: >-
-                  The generated NetworkPolicy. By default it admits all clients and does not
-                  restrict egress.
+                  The generated NetworkPolicy. By default it admits all clients, unless another
+                  policy isolates the pods, and does not restrict egress.
                 nullable: true
                 properties:
                   clients:
                     description: >-
                       The NetworkPolicy peers that may reach the client and health ports. Absent
-                      admits all, and an empty list none.
+                      admits all unless another policy isolates the pods, and an empty list admits none.
                     items:
                       properties:
                         ipBlock:
@@ -1176,7 +1179,9 @@ spec:
                 - message: restoreFrom needs exactly one of s3, gcs, azure and volume
                   rule: "(has(self.s3) ? 1 : 0) + (has(self.gcs) ? 1 : 0) + (has(self.azure) ? 1 : 0) + (has(self.volume) ? 1 : 0) == 1"
               rollout:
-                description: Canary steps and rollback policy. If absent, members are updated one at a time.
+                description: >-
+                  Canary steps and rollback policy. If absent, members are updated one at a time,
+                  and a failed revision is rolled back.
                 nullable: true
                 properties:
                   rollback:
@@ -1377,9 +1382,9 @@ spec:
                 type: object
                 x-kubernetes-validations:
                 - message: "storage.size must be a quantity with a valid unit (Mi, Gi, Ti, M, G or T): write 10Gi, not 10gb or 10GB"
-                  rule: isQuantity(self.size)
+                  rule: "!has(self.size) || isQuantity(self.size)"
                 - message: "storage.size must be a quantity of at least 512Mi, such as 10Gi: the log, a snapshot and the free-space reserve must fit"
-                  rule: "!isQuantity(self.size) || quantity(self.size).compareTo(quantity('512Mi')) >= 0"
+                  rule: "!has(self.size) || !isQuantity(self.size) || quantity(self.size).compareTo(quantity('512Mi')) >= 0"
                 - message: >-
                     storage.storageClassName must be the name of a StorageClass; leave it out for
                     the cluster's default class
@@ -1389,8 +1394,7 @@ spec:
                     has(self.storageClassName) == has(oldSelf.storageClassName) &&
                     (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)
               tls:
-                description: TLS certificates. If set, client and inter-broker connections use TLS.
-                nullable: true
+                description: TLS certificates. By default the operator issues them, and clients must use TLS.
                 properties:
                   allowedPeers:
                     description: >-
@@ -1443,6 +1447,15 @@ spec:
                     required:
                     - issuerRef
                     type: object
+                  clients:
+                    default: Tls
+                    description: >-
+                      Whether the client ports use TLS. Members always use mutual TLS with each other
+                      and with the operator.
+                    enum:
+                    - Tls
+                    - Plaintext
+                    type: string
                   issuer:
                     description: A built-in issuer.
                     enum:
@@ -1472,16 +1485,15 @@ spec:
                     tls.secretName must be the name of a Secret in the same namespace, with the
                     keys tls.crt, tls.key and ca.crt
                   rule: "!has(self.secretName) || self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')"
-                - message: "tls needs exactly one of secretName, issuer and certManager; the simplest is issuer: Operator"
-                  rule: "[has(self.secretName), has(self.issuer), has(self.certManager)].exists_one(given, given)"
-                - message: "tls: altNames and lifetimeSeconds need issuer or certManager, and caLifetimeSeconds needs issuer"
+                - message: tls takes only one of secretName, issuer and certManager
+                  rule: "[has(self.secretName), has(self.issuer), has(self.certManager)].filter(given, given).size() <= 1"
+                - message: "tls: altNames and lifetimeSeconds do not apply to secretName, and caLifetimeSeconds applies only to the operator's CA"
                   rule: >-
                     (!has(self.secretName) || !has(self.altNames) && !has(self.lifetimeSeconds)) &&
-                    (has(self.issuer) || !has(self.caLifetimeSeconds))
+                    (!has(self.caLifetimeSeconds) || !has(self.secretName) && !has(self.certManager))
               topics:
                 default:
                   partitions: 4
-                  retentionMs: 604800000
                 description: Defaults for topics.
                 properties:
                   autoCreate:
@@ -1501,8 +1513,9 @@ spec:
                     - message: topics.partitions must be 1 to 1000; leave it out for 4
                       rule: self >= 1 && self <= 1000
                   retentionMs:
-                    default: 604800000
-                    description: How long records are kept, in milliseconds (`retention.ms` of a topic).
+                    description: >-
+                      How long records are kept, in milliseconds (`retention.ms` of a topic).
+                      Defaults to `604800000`.
                     format: int64
                     type: integer
                     x-kubernetes-validations:
@@ -1543,7 +1556,7 @@ spec:
                 - message: tracing.sampling must be from 0% to 100%
                   rule: "!has(self.sampling) || self.sampling.matches('^(100|[0-9]{1,2}([.][0-9]+)?)%$')"
               users:
-                description: The ACLs and quotas of users. Removing an entry deletes them. Needs `auth`.
+                description: The ACLs and quotas of users. Removing an entry deletes them.
                 items:
                   description: All ACLs and quotas of one user.
                   properties:
@@ -1646,16 +1659,16 @@ spec:
             x-kubernetes-validations:
             - message: "brokers cannot become 1 again: a cluster scales down to 3 at the least. Create a smaller commit log and copy the topics"
               rule: self.brokers > 1 || oldSelf.brokers == 1
+            - message: "auth.clientCaSecretName needs tls.clients: Tls, and must name another Secret than tls.secretName"
+              rule: "!has(self.auth) || !has(self.auth.clientCaSecretName) || !has(self.tls) || self.tls.clients == 'Tls' && (!has(self.tls.secretName) || self.tls.secretName != self.auth.clientCaSecretName)"
             - message: >-
-                auth.clientCaSecretName needs tls, and must name another Secret than
-                tls.secretName
-              rule: "!has(self.auth) || !has(self.auth.clientCaSecretName) || has(self.tls) && (!has(self.tls.secretName) || self.tls.secretName != self.auth.clientCaSecretName)"
-            - message: "listeners.external needs either auth or allowUnauthenticated: true, and not both"
-              rule: "!has(self.listeners) || has(self.auth) != self.listeners.external.allowUnauthenticated"
+                listeners.external.allowUnauthenticated must be true with auth.anonymous, and
+                only then
+              rule: "!has(self.listeners) || (has(self.auth) && has(self.auth.anonymous) && self.auth.anonymous) == self.listeners.external.allowUnauthenticated"
             - message: "restoreFrom cannot be added to an existing resource: create a new one from the backup"
               rule: "!has(self.restoreFrom) || has(oldSelf.restoreFrom)"
-            - message: auth.oauth needs tls
-              rule: "!has(self.auth) || !has(self.auth.oauth) || has(self.tls)"
+            - message: "auth.oauth needs tls.clients: Tls"
+              rule: "!has(self.auth) || !has(self.auth.oauth) || !has(self.tls) || self.tls.clients == 'Tls'"
           status:
             default:
               observedGeneration: -1
@@ -2330,7 +2343,7 @@ spec:
                 nullable: true
                 properties:
                   progress:
-                    description: Canary progress, if `spec.rollout` is set.
+                    description: The phase and the canary step.
                     nullable: true
                     properties:
                       ails:
@@ -2493,7 +2506,9 @@ spec:
                 nullable: true
                 properties:
                   active:
-                    description: What members and bindings connect with. Absent for plaintext.
+                    description: >-
+                      What members and bindings connect with. Absent while members from before 0.7.0
+                      have no certificate.
                     nullable: true
                     properties:
                       secretName:
@@ -2507,7 +2522,7 @@ spec:
                     - spec
                     type: object
                   phase:
-                    description: A phase of turning TLS on or off, or of changing the issuer.
+                    description: A phase of changing the issuer, or the clients' transport.
                     enum:
                     - Preparing
                     - Accepting
@@ -2516,7 +2531,7 @@ spec:
                     nullable: true
                     type: string
                   standby:
-                    description: "The other side of a change: the next until `Switching`, then the previous. Absent for plaintext."
+                    description: "The other side of a change: the next until `Switching`, then the previous."
                     nullable: true
                     properties:
                       secretName:

@@ -62,11 +62,17 @@ spec:
           spec:
             description: A multi-region key-value store.
             properties:
+              allowMultipleWinners:
+                description: |-
+                  Run the requests that promise one winner, such as `SET NX`, `WATCH` and pops, although several clients can then win.
+                  The default is false: a store with more than one member refuses them.
+                nullable: true
+                type: boolean
               allowedHosts:
                 description: |-
                   Additional HTTP `Host` names accepted without TLS, such as store.example.com or *.example.com. The names of the pod
                   and the client Service, IP addresses and `localhost` are always accepted. Other names get 403, which prevents DNS
-                  rebinding. gRPC is exempt. Where the kind's example sets this field, omitting it turns the check off.
+                  rebinding. gRPC is exempt.
                 items:
                   maxLength: 253
                   type: string
@@ -97,22 +103,29 @@ spec:
               auth:
                 description: |-
                   The password that clients must send: with `AUTH` over the Redis protocol, as `Authorization: Bearer` over HTTP and gRPC.
-                  Without it, any client that can reach a member has full access.
-                nullable: true
+                  By default the operator generates it.
                 properties:
+                  anonymous:
+                    description: >-
+                      If true, there is no password, and every client that reaches a member has full
+                      access.
+                    type: boolean
                   secretName:
-                    description: A Secret with the key `password`. Members reload it when it changes.
+                    description: >-
+                      Your own Secret with the key `password`, instead of the generated
+                      `NAME-TAG-auth`. Members reload it when it changes.
                     maxLength: 253
                     minLength: 1
+                    nullable: true
                     type: string
-                required:
-                - secretName
                 type: object
                 x-kubernetes-validations:
                 - message: >-
                     auth.secretName must be the name of a Secret in the same namespace, with the
                     key password
-                  rule: self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+                  rule: "!has(self.secretName) || self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')"
+                - message: auth.anonymous cannot be combined with auth.secretName; remove one
+                  rule: "!has(self.secretName) || !has(self.anonymous) || !self.anonymous"
               backup:
                 description: Scheduled and on-demand backups.
                 nullable: true
@@ -214,10 +227,9 @@ spec:
                     - message: an object store needs secretName or workloadIdentity
                       rule: has(self.secretName) || has(self.workloadIdentity)
                   keep:
-                    default: 7
                     description: >-
                       How many good backups of this resource are kept. Suspect ones and those that
-                      failed verification do not count.
+                      failed verification do not count. Defaults to `7`.
                     format: int32
                     maximum: 200.0
                     minimum: 1.0
@@ -433,14 +445,14 @@ spec:
                 type: object
               networkPolicy:
                 description: >-
-                  The generated NetworkPolicy. By default it admits all clients and does not
-                  restrict egress.
+                  The generated NetworkPolicy. By default it admits all clients, unless another
+                  policy isolates the pods, and does not restrict egress.
                 nullable: true
                 properties:
                   clients:
                     description: >-
                       The NetworkPolicy peers that may reach the client and health ports. Absent
-                      admits all, and an empty list none.
+                      admits all unless another policy isolates the pods, and an empty list admits none.
                     items:
                       properties:
                         ipBlock:
@@ -1172,7 +1184,9 @@ spec:
                 - message: restoreFrom needs exactly one of s3, gcs, azure and volume
                   rule: "(has(self.s3) ? 1 : 0) + (has(self.gcs) ? 1 : 0) + (has(self.azure) ? 1 : 0) + (has(self.volume) ? 1 : 0) == 1"
               rollout:
-                description: Canary steps and rollback policy. If absent, members are updated one at a time.
+                description: >-
+                  Canary steps and rollback policy. If absent, members are updated one at a time,
+                  and a failed revision is rolled back.
                 nullable: true
                 properties:
                   rollback:
@@ -1378,9 +1392,9 @@ spec:
                 type: object
                 x-kubernetes-validations:
                 - message: "storage.size must be a quantity with a valid unit (Mi, Gi, Ti, M, G or T): write 10Gi, not 10gb or 10GB"
-                  rule: isQuantity(self.size)
+                  rule: "!has(self.size) || isQuantity(self.size)"
                 - message: "storage.size must be a quantity of at least 512Mi, such as 10Gi: the log, a snapshot and the free-space reserve must fit"
-                  rule: "!isQuantity(self.size) || quantity(self.size).compareTo(quantity('512Mi')) >= 0"
+                  rule: "!has(self.size) || !isQuantity(self.size) || quantity(self.size).compareTo(quantity('512Mi')) >= 0"
                 - message: >-
                     storage.storageClassName must be the name of a StorageClass; leave it out for
                     the cluster's default class
@@ -1400,12 +1414,12 @@ spec:
               strictIsolation:
                 description: |-
                   Refuse, with `CROSSSLOT`, a Redis transaction, script or command with several keys that cannot run isolated on one
-                  member. Without it, such a request runs key by key. That happens in a region with more members than its
-                  `replicationFactor`, unless the keys share a hash tag.
+                  member. That happens in a region with more members than its `replicationFactor`, unless the keys share a hash tag.
+                  The default is true. With false, such a request runs key by key.
+                nullable: true
                 type: boolean
               tls:
-                description: "TLS certificates. If set, clients must use TLS. The certificate must cover every region: TAG is `geo-REGION`."
-                nullable: true
+                description: "TLS certificates. By default the operator issues them, and clients must use TLS. Your own certificate must cover every region: TAG is `geo-REGION`."
                 properties:
                   allowedPeers:
                     description: >-
@@ -1458,6 +1472,15 @@ spec:
                     required:
                     - issuerRef
                     type: object
+                  clients:
+                    default: Tls
+                    description: >-
+                      Whether the client ports use TLS. Members always use mutual TLS with each other
+                      and with the operator.
+                    enum:
+                    - Tls
+                    - Plaintext
+                    type: string
                   issuer:
                     description: A built-in issuer.
                     enum:
@@ -1487,12 +1510,12 @@ spec:
                     tls.secretName must be the name of a Secret in the same namespace, with the
                     keys tls.crt, tls.key and ca.crt
                   rule: "!has(self.secretName) || self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')"
-                - message: "tls needs exactly one of secretName, issuer and certManager; the simplest is issuer: Operator"
-                  rule: "[has(self.secretName), has(self.issuer), has(self.certManager)].exists_one(given, given)"
-                - message: "tls: altNames and lifetimeSeconds need issuer or certManager, and caLifetimeSeconds needs issuer"
+                - message: tls takes only one of secretName, issuer and certManager
+                  rule: "[has(self.secretName), has(self.issuer), has(self.certManager)].filter(given, given).size() <= 1"
+                - message: "tls: altNames and lifetimeSeconds do not apply to secretName, and caLifetimeSeconds applies only to the operator's CA"
                   rule: >-
                     (!has(self.secretName) || !has(self.altNames) && !has(self.lifetimeSeconds)) &&
-                    (has(self.issuer) || !has(self.caLifetimeSeconds))
+                    (!has(self.caLifetimeSeconds) || !has(self.secretName) && !has(self.certManager))
               tracing:
                 description: OpenTelemetry trace export. Off if absent.
                 nullable: true
@@ -1555,10 +1578,10 @@ spec:
               rule: >-
                 oldSelf.regions.all(o, (has(o.members) && o.members == 0) ||
                 self.regions.exists(r, r.name == o.name))
-            - message: "remoteRegions needs storeId and tls: give all resources of a multi-cluster store the same storeId, and certificates from the same CA"
-              rule: "!has(self.remoteRegions) || size(self.remoteRegions) == 0 || (has(self.storeId) && has(self.tls))"
-            - message: "memberService needs tls: without it, anyone who reaches the Service could read and change all data"
-              rule: "!has(self.memberService) || has(self.tls)"
+            - message: "remoteRegions needs storeId: give all resources of a multi-cluster store the same one"
+              rule: "!has(self.remoteRegions) || size(self.remoteRegions) == 0 || has(self.storeId)"
+            - message: "memberService and remoteRegions need a CA that all clusters share, but the operator gives each resource its own: set tls.certManager to an issuer with the same CA in every cluster, or tls.secretName to a certificate from that CA"
+              rule: "!has(self.memberService) && (!has(self.remoteRegions) || size(self.remoteRegions) == 0) || has(self.tls) && (has(self.tls.secretName) || has(self.tls.certManager))"
             - message: "remotePeers needs remoteRegions or memberService, and networkPolicy.enabled: true"
               rule: "!has(self.remotePeers) || (has(self.memberService) || has(self.remoteRegions) && size(self.remoteRegions) > 0) && (!has(self.networkPolicy) || !has(self.networkPolicy.enabled) || self.networkPolicy.enabled)"
             - message: "storeId cannot be set, changed or removed on an existing store: create a new store and copy the data"
@@ -2197,7 +2220,7 @@ spec:
                 nullable: true
                 properties:
                   progress:
-                    description: Canary progress, if `spec.rollout` is set.
+                    description: The phase and the canary step.
                     nullable: true
                     properties:
                       ails:
@@ -2360,7 +2383,9 @@ spec:
                 nullable: true
                 properties:
                   active:
-                    description: What members and bindings connect with. Absent for plaintext.
+                    description: >-
+                      What members and bindings connect with. Absent while members from before 0.7.0
+                      have no certificate.
                     nullable: true
                     properties:
                       secretName:
@@ -2374,7 +2399,7 @@ spec:
                     - spec
                     type: object
                   phase:
-                    description: A phase of turning TLS on or off, or of changing the issuer.
+                    description: A phase of changing the issuer, or the clients' transport.
                     enum:
                     - Preparing
                     - Accepting
@@ -2383,7 +2408,7 @@ spec:
                     nullable: true
                     type: string
                   standby:
-                    description: "The other side of a change: the next until `Switching`, then the previous. Absent for plaintext."
+                    description: "The other side of a change: the next until `Switching`, then the previous."
                     nullable: true
                     properties:
                       secretName:

@@ -73,7 +73,7 @@ spec:
                 description: |-
                   Additional HTTP `Host` names accepted without TLS, such as store.example.com or *.example.com. The names of the pod
                   and the client Service, IP addresses and `localhost` are always accepted. Other names get 403, which prevents DNS
-                  rebinding. gRPC is exempt. Where the kind's example sets this field, omitting it turns the check off.
+                  rebinding. gRPC is exempt.
                 items:
                   maxLength: 253
                   type: string
@@ -202,10 +202,9 @@ spec:
                     - message: an object store needs secretName or workloadIdentity
                       rule: has(self.secretName) || has(self.workloadIdentity)
                   keep:
-                    default: 7
                     description: >-
                       How many good backups of this resource are kept. Suspect ones and those that
-                      failed verification do not count.
+                      failed verification do not count. Defaults to `7`.
                     format: int32
                     maximum: 200.0
                     minimum: 1.0
@@ -507,24 +506,20 @@ spec:
                 type: object
               limits:
                 default:
-                  maxFileBytes: 4294967296
-                  maxFinishedJobs: 10000
                   maxJobs: 100000
-                  maxLogBytes: 268435456
-                  maxRecords: 1000000
                 description: Limits for each tenant. A change restarts no pod.
                 properties:
                   maxFileBytes:
-                    default: 4294967296
-                    description: Bytes of input files, output files and complete logs that are kept.
+                    description: >-
+                      Bytes of input files, output files and complete logs that are kept. Defaults to
+                      `4294967296`.
                     format: int64
                     minimum: 1048576.0
                     type: integer
                   maxFinishedJobs:
-                    default: 10000
                     description: |-
                       Finished jobs that are kept. The oldest are deleted. A workflow counts as one, and the tasks
-                      of finished workflows are limited to the larger of this number and 50,000.
+                      of finished workflows are limited to the larger of this number and 50,000. Defaults to `10000`.
                     format: int64
                     maximum: 1000000.0
                     minimum: 1.0
@@ -539,16 +534,16 @@ spec:
                     minimum: 1.0
                     type: integer
                   maxLogBytes:
-                    default: 268435456
-                    description: Bytes of job logs that are kept. The logs of the oldest jobs are deleted.
+                    description: >-
+                      Bytes of job logs that are kept. The logs of the oldest jobs are deleted.
+                      Defaults to `268435456`.
                     format: int64
                     minimum: 1048576.0
                     type: integer
                   maxRecords:
-                    default: 1000000
                     description: >-
                       Usage records that are kept, and likewise audit records. Usage totals are kept
-                      for good.
+                      for good. Defaults to `1000000`.
                     format: int64
                     maximum: 100000000.0
                     minimum: 1.0
@@ -591,14 +586,14 @@ spec:
                 type: object
               networkPolicy:
                 description: >-
-                  The generated NetworkPolicy. By default it admits all clients and does not
-                  restrict egress.
+                  The generated NetworkPolicy. By default it admits all clients, unless another
+                  policy isolates the pods, and does not restrict egress.
                 nullable: true
                 properties:
                   clients:
                     description: >-
                       The NetworkPolicy peers that may reach the client and health ports. Absent
-                      admits all, and an empty list none.
+                      admits all unless another policy isolates the pods, and an empty list admits none.
                     items:
                       properties:
                         ipBlock:
@@ -1157,7 +1152,9 @@ spec:
                 - message: restoreFrom needs exactly one of s3, gcs, azure and volume
                   rule: "(has(self.s3) ? 1 : 0) + (has(self.gcs) ? 1 : 0) + (has(self.azure) ? 1 : 0) + (has(self.volume) ? 1 : 0) == 1"
               rollout:
-                description: Canary steps and rollback policy. If absent, members are updated one at a time.
+                description: >-
+                  Canary steps and rollback policy. If absent, members are updated one at a time,
+                  and a failed revision is rolled back.
                 nullable: true
                 properties:
                   rollback:
@@ -1467,9 +1464,9 @@ spec:
                 type: object
                 x-kubernetes-validations:
                 - message: "storage.size must be a quantity with a valid unit (Mi, Gi, Ti, M, G or T): write 10Gi, not 10gb or 10GB"
-                  rule: isQuantity(self.size)
+                  rule: "!has(self.size) || isQuantity(self.size)"
                 - message: "storage.size must be a quantity of at least 512Mi, such as 10Gi: the log, a snapshot and the free-space reserve must fit"
-                  rule: "!isQuantity(self.size) || quantity(self.size).compareTo(quantity('512Mi')) >= 0"
+                  rule: "!has(self.size) || !isQuantity(self.size) || quantity(self.size).compareTo(quantity('512Mi')) >= 0"
                 - message: >-
                     storage.storageClassName must be the name of a StorageClass; leave it out for
                     the cluster's default class
@@ -1479,12 +1476,6 @@ spec:
                     has(self.storageClassName) == has(oldSelf.storageClassName) &&
                     (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)
               tenants:
-                default:
-                - name: default
-                  queues:
-                  - name: default
-                    weight: 1
-                  weight: 1
                 description: >-
                   The tenants. Adding or removing a tenant or a pool restarts the schedulers one
                   at a time; jobs keep running.
@@ -1595,8 +1586,7 @@ spec:
                 minItems: 1
                 type: array
               tls:
-                description: TLS certificates. If set, clients must use TLS.
-                nullable: true
+                description: TLS certificates. By default the operator issues them, and clients must use TLS.
                 properties:
                   allowedPeers:
                     description: >-
@@ -1649,6 +1639,15 @@ spec:
                     required:
                     - issuerRef
                     type: object
+                  clients:
+                    default: Tls
+                    description: >-
+                      Whether the client ports use TLS. Members always use mutual TLS with each other
+                      and with the operator.
+                    enum:
+                    - Tls
+                    - Plaintext
+                    type: string
                   issuer:
                     description: A built-in issuer.
                     enum:
@@ -1678,12 +1677,12 @@ spec:
                     tls.secretName must be the name of a Secret in the same namespace, with the
                     keys tls.crt, tls.key and ca.crt
                   rule: "!has(self.secretName) || self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')"
-                - message: "tls needs exactly one of secretName, issuer and certManager; the simplest is issuer: Operator"
-                  rule: "[has(self.secretName), has(self.issuer), has(self.certManager)].exists_one(given, given)"
-                - message: "tls: altNames and lifetimeSeconds need issuer or certManager, and caLifetimeSeconds needs issuer"
+                - message: tls takes only one of secretName, issuer and certManager
+                  rule: "[has(self.secretName), has(self.issuer), has(self.certManager)].filter(given, given).size() <= 1"
+                - message: "tls: altNames and lifetimeSeconds do not apply to secretName, and caLifetimeSeconds applies only to the operator's CA"
                   rule: >-
                     (!has(self.secretName) || !has(self.altNames) && !has(self.lifetimeSeconds)) &&
-                    (has(self.issuer) || !has(self.caLifetimeSeconds))
+                    (!has(self.caLifetimeSeconds) || !has(self.secretName) && !has(self.certManager))
               tracing:
                 description: OpenTelemetry trace export. Off if absent.
                 nullable: true
@@ -1766,13 +1765,9 @@ spec:
                 maxItems: 64
                 type: array
               workerPools:
-                default:
-                - capacity:
-                    cpu: "2"
-                    memory: 2Gi
-                  minReplicas: 2
-                  name: worker
-                description: The worker pools. A removed pool is drained first.
+                description: |-
+                  The worker pools. By default a sole tenant has the pool `worker`, and each of several
+                  tenants has a dedicated pool with its name. A removed pool is drained first.
                 items:
                   description: >-
                     A StatefulSet of identical workers. Jobs on one pool are not isolated from each
@@ -1843,6 +1838,12 @@ spec:
                           maxProperties: 16
                           type: object
                       type: object
+                    shared:
+                      description: |-
+                        Whether all tenants' jobs run here, where they can read each other's files. With several
+                        tenants, a pool needs either this or `tenant`.
+                      nullable: true
+                      type: boolean
                     taints:
                       additionalProperties:
                         type: string
@@ -1865,17 +1866,16 @@ spec:
                       self.minReplicas >= 0 && self.minReplicas <= 1000 && (!has(self.maxReplicas) ||
                       (self.maxReplicas >= self.minReplicas && self.maxReplicas <= 1000))
                 maxItems: 16
+                nullable: true
                 type: array
             type: object
             x-kubernetes-validations:
             - message: tenants must have different names
-              rule: self.tenants.all(t, self.tenants.exists_one(o, o.name == t.name))
+              rule: "!has(self.tenants) || (self.tenants.all(t, self.tenants.exists_one(o, o.name == t.name)))"
             - message: workerPools must have different names
-              rule: self.workerPools.all(p, self.workerPools.exists_one(o, o.name == p.name))
+              rule: "!has(self.workerPools) || self.workerPools.all(p, self.workerPools.exists_one(o, o.name == p.name))"
             - message: "workerPools: tenant must be the name of one of the tenants"
-              rule: >-
-                self.workerPools.all(p, !has(p.tenant) || self.tenants.exists(t, t.name ==
-                p.tenant))
+              rule: "!has(self.tenants) || (!has(self.workerPools) || self.workerPools.all(p, !has(p.tenant) || self.tenants.exists(t, t.name == p.tenant)))"
             - message: "restoreFrom cannot be added to an existing resource: create a new one from the backup"
               rule: "!has(self.restoreFrom) || has(oldSelf.restoreFrom)"
           status:
@@ -2439,7 +2439,7 @@ spec:
                 nullable: true
                 properties:
                   progress:
-                    description: Canary progress, if `spec.rollout` is set.
+                    description: The phase and the canary step.
                     nullable: true
                     properties:
                       ails:
@@ -2607,7 +2607,9 @@ spec:
                 nullable: true
                 properties:
                   active:
-                    description: What members and bindings connect with. Absent for plaintext.
+                    description: >-
+                      What members and bindings connect with. Absent while members from before 0.7.0
+                      have no certificate.
                     nullable: true
                     properties:
                       secretName:
@@ -2621,7 +2623,7 @@ spec:
                     - spec
                     type: object
                   phase:
-                    description: A phase of turning TLS on or off, or of changing the issuer.
+                    description: A phase of changing the issuer, or the clients' transport.
                     enum:
                     - Preparing
                     - Accepting
@@ -2630,7 +2632,7 @@ spec:
                     nullable: true
                     type: string
                   standby:
-                    description: "The other side of a change: the next until `Switching`, then the previous. Absent for plaintext."
+                    description: "The other side of a change: the next until `Switching`, then the previous."
                     nullable: true
                     properties:
                       secretName:
@@ -2822,8 +2824,8 @@ spec:
           rule: "!isQuantity(self.spec.storage.size) || !isQuantity(oldSelf.spec.storage.size) || quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || has(oldSelf.status) && has(oldSelf.status.storageSize) && isQuantity(oldSelf.status.storageSize) && quantity(self.spec.storage.size).compareTo(quantity(oldSelf.status.storageSize)) >= 0"
         - message: "spec.workerPools: metadata.name and a pool's name must have at most 47 characters together, because pod names hold both"
           rule: >-
-            size(self.metadata.name) > 40 || self.spec.workerPools.all(p,
-            size(self.metadata.name) + size(p.name) <= 47)
+            size(self.metadata.name) > 40 || !has(self.spec.workerPools) ||
+            self.spec.workerPools.all(p, size(self.metadata.name) + size(p.name) <= 47)
         - message: "metadata.name must be a DNS label of at most 40 characters that begins with a letter: pods and Services carry it with a suffix"
           rule: >-
             size(self.metadata.name) <= 40 &&

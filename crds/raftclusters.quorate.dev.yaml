@@ -68,7 +68,7 @@ spec:
                 description: |-
                   Additional HTTP `Host` names accepted without TLS, such as store.example.com or *.example.com. The names of the pod
                   and the client Service, IP addresses and `localhost` are always accepted. Other names get 403, which prevents DNS
-                  rebinding. gRPC is exempt. Where the kind's example sets this field, omitting it turns the check off.
+                  rebinding. gRPC is exempt.
                 items:
                   maxLength: 253
                   type: string
@@ -98,23 +98,30 @@ spec:
                     origin.matches('^https?://([*][.])?[a-z0-9]([-a-z0-9._]*[a-z0-9])?(:[1-9][0-9]{0,4})?$'))
               auth:
                 description: |-
-                  The password that clients must send as `Authorization: Bearer`, and that of the etcd user `root`. Without
-                  it, any client that can reach a member can read and write.
-                nullable: true
+                  The password that clients must send as `Authorization: Bearer`, and that of the etcd user `root`. By default
+                  the operator generates it.
                 properties:
+                  anonymous:
+                    description: >-
+                      If true, there is no password, and every client that reaches a member has full
+                      access.
+                    type: boolean
                   secretName:
-                    description: A Secret with the key `password`. Members reload it when it changes.
+                    description: >-
+                      Your own Secret with the key `password`, instead of the generated
+                      `NAME-TAG-auth`. Members reload it when it changes.
                     maxLength: 253
                     minLength: 1
+                    nullable: true
                     type: string
-                required:
-                - secretName
                 type: object
                 x-kubernetes-validations:
                 - message: >-
                     auth.secretName must be the name of a Secret in the same namespace, with the
                     key password
-                  rule: self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+                  rule: "!has(self.secretName) || self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')"
+                - message: auth.anonymous cannot be combined with auth.secretName; remove one
+                  rule: "!has(self.secretName) || !has(self.anonymous) || !self.anonymous"
               backup:
                 description: Scheduled and on-demand backups.
                 nullable: true
@@ -216,10 +223,9 @@ spec:
                     - message: an object store needs secretName or workloadIdentity
                       rule: has(self.secretName) || has(self.workloadIdentity)
                   keep:
-                    default: 7
                     description: >-
                       How many good backups of this resource are kept. Suspect ones and those that
-                      failed verification do not count.
+                      failed verification do not count. Defaults to `7`.
                     format: int32
                     maximum: 200.0
                     minimum: 1.0
@@ -330,7 +336,7 @@ spec:
                   clientCaSecretName:
                     description: |-
                       A Secret whose `ca.crt` signs client certificates. A certificate's common name is the etcd
-                      user. It needs `tls` and `auth`.
+                      user. It needs TLS and a password.
                     maxLength: 253
                     nullable: true
                     type: string
@@ -357,20 +363,18 @@ spec:
                 nullable: true
                 properties:
                   maxBytes:
-                    default: 268435456
                     description: >-
                       The size of the history above which it is compacted early, in bytes. 0 means no
-                      limit.
+                      limit. Defaults to `268435456`.
                     format: int64
                     type: integer
                     x-kubernetes-validations:
                     - message: history.maxBytes must be at least 0; leave it out for 268435456 (256 MiB)
                       rule: self >= 0
                   retentionMs:
-                    default: 3600000
                     description: >-
                       How long a past revision can be read and watched, in milliseconds. 0 means no
-                      limit.
+                      limit. Defaults to `3600000`.
                     format: int64
                     type: integer
                     x-kubernetes-validations:
@@ -606,14 +610,14 @@ spec:
                 type: object
               networkPolicy:
                 description: >-
-                  The generated NetworkPolicy. By default it admits all clients and does not
-                  restrict egress.
+                  The generated NetworkPolicy. By default it admits all clients, unless another
+                  policy isolates the pods, and does not restrict egress.
                 nullable: true
                 properties:
                   clients:
                     description: >-
                       The NetworkPolicy peers that may reach the client and health ports. Absent
-                      admits all, and an empty list none.
+                      admits all unless another policy isolates the pods, and an empty list admits none.
                     items:
                       properties:
                         ipBlock:
@@ -1141,7 +1145,9 @@ spec:
                 - message: restoreFrom needs exactly one of s3, gcs, azure and volume
                   rule: "(has(self.s3) ? 1 : 0) + (has(self.gcs) ? 1 : 0) + (has(self.azure) ? 1 : 0) + (has(self.volume) ? 1 : 0) == 1"
               rollout:
-                description: Canary steps and rollback policy. If absent, members are updated one at a time.
+                description: >-
+                  Canary steps and rollback policy. If absent, members are updated one at a time,
+                  and a failed revision is rolled back.
                 nullable: true
                 properties:
                   rollback:
@@ -1379,9 +1385,9 @@ spec:
                 type: object
                 x-kubernetes-validations:
                 - message: "storage.size must be a quantity with a valid unit (Mi, Gi, Ti, M, G or T): write 10Gi, not 10gb or 10GB"
-                  rule: isQuantity(self.size)
+                  rule: "!has(self.size) || isQuantity(self.size)"
                 - message: "storage.size must be a quantity of at least 512Mi, such as 10Gi: the log, a snapshot and the free-space reserve must fit"
-                  rule: "!isQuantity(self.size) || quantity(self.size).compareTo(quantity('512Mi')) >= 0"
+                  rule: "!has(self.size) || !isQuantity(self.size) || quantity(self.size).compareTo(quantity('512Mi')) >= 0"
                 - message: >-
                     storage.storageClassName must be the name of a StorageClass; leave it out for
                     the cluster's default class
@@ -1435,10 +1441,7 @@ spec:
                 - message: "timing.electionTimeoutMs must be at least 5 times heartbeatIntervalMs: one lost or late heartbeat must not start an election"
                   rule: self.electionTimeoutMs >= 5 * self.heartbeatIntervalMs
               tls:
-                description: |-
-                  TLS certificates. Without them every listener uses plain HTTP, the admin listener is unauthenticated, and the status
-                  reports `insecure`.
-                nullable: true
+                description: TLS certificates. By default the operator issues them, and clients must use TLS.
                 properties:
                   allowedPeers:
                     description: >-
@@ -1491,6 +1494,15 @@ spec:
                     required:
                     - issuerRef
                     type: object
+                  clients:
+                    default: Tls
+                    description: >-
+                      Whether the client ports use TLS. Members always use mutual TLS with each other
+                      and with the operator.
+                    enum:
+                    - Tls
+                    - Plaintext
+                    type: string
                   issuer:
                     description: A built-in issuer.
                     enum:
@@ -1520,12 +1532,12 @@ spec:
                     tls.secretName must be the name of a Secret in the same namespace, with the
                     keys tls.crt, tls.key and ca.crt
                   rule: "!has(self.secretName) || self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')"
-                - message: "tls needs exactly one of secretName, issuer and certManager; the simplest is issuer: Operator"
-                  rule: "[has(self.secretName), has(self.issuer), has(self.certManager)].exists_one(given, given)"
-                - message: "tls: altNames and lifetimeSeconds need issuer or certManager, and caLifetimeSeconds needs issuer"
+                - message: tls takes only one of secretName, issuer and certManager
+                  rule: "[has(self.secretName), has(self.issuer), has(self.certManager)].filter(given, given).size() <= 1"
+                - message: "tls: altNames and lifetimeSeconds do not apply to secretName, and caLifetimeSeconds applies only to the operator's CA"
                   rule: >-
                     (!has(self.secretName) || !has(self.altNames) && !has(self.lifetimeSeconds)) &&
-                    (has(self.issuer) || !has(self.caLifetimeSeconds))
+                    (!has(self.caLifetimeSeconds) || !has(self.secretName) && !has(self.certManager))
               tracing:
                 description: OpenTelemetry trace export. Off if absent.
                 nullable: true
@@ -1575,14 +1587,12 @@ spec:
               rule: "!isQuantity(self.storage.size) || quantity(self.storage.size).compareTo(quantity('512Mi')) < 0 || quantity(self.storage.size).asApproximateFloat() >= double(self.limits.freeSpaceReserveBytes) + 2.0 * double(self.snapshots.compactAfterBytes)"
             - message: "restoreFrom cannot be added to an existing resource: create a new one from the backup"
               rule: "!has(self.restoreFrom) || has(oldSelf.restoreFrom)"
-            - message: >-
-                etcd.clientCaSecretName needs tls, and must name another Secret than
-                tls.secretName
-              rule: "!has(self.etcd) || !has(self.etcd.clientCaSecretName) || has(self.tls) && (!has(self.tls.secretName) || self.tls.secretName != self.etcd.clientCaSecretName)"
-            - message: "etcd.clientCaSecretName needs auth: without it, /kv would serve the same keys to any client"
-              rule: "!has(self.etcd) || !has(self.etcd.clientCaSecretName) || has(self.auth)"
+            - message: "etcd.clientCaSecretName needs tls.clients: Tls, and must name another Secret than tls.secretName"
+              rule: "!has(self.etcd) || !has(self.etcd.clientCaSecretName) || !has(self.tls) || self.tls.clients == 'Tls' && (!has(self.tls.secretName) || self.tls.secretName != self.etcd.clientCaSecretName)"
+            - message: "etcd.clientCaSecretName needs a password: with auth.anonymous, /kv would serve the same keys to any client"
+              rule: "!has(self.etcd) || !has(self.etcd.clientCaSecretName) || !(has(self.auth) && has(self.auth.anonymous) && self.auth.anonymous)"
             - message: "history.retentionMs and history.maxBytes can both be 0 only with etcd: otherwise no client could compact the history"
-              rule: "!has(self.history) || self.history.retentionMs != 0 || self.history.maxBytes != 0 || has(self.etcd)"
+              rule: "!has(self.history) || (has(self.history.retentionMs) ? self.history.retentionMs : 3600000) != 0 || (has(self.history.maxBytes) ? self.history.maxBytes : 268435456) != 0 || has(self.etcd)"
           status:
             default:
               observedGeneration: -1
@@ -2175,7 +2185,7 @@ spec:
                 nullable: true
                 properties:
                   progress:
-                    description: Canary progress, if `spec.rollout` is set.
+                    description: The phase and the canary step.
                     nullable: true
                     properties:
                       ails:
@@ -2343,7 +2353,9 @@ spec:
                 nullable: true
                 properties:
                   active:
-                    description: What members and bindings connect with. Absent for plaintext.
+                    description: >-
+                      What members and bindings connect with. Absent while members from before 0.7.0
+                      have no certificate.
                     nullable: true
                     properties:
                       secretName:
@@ -2357,7 +2369,7 @@ spec:
                     - spec
                     type: object
                   phase:
-                    description: A phase of turning TLS on or off, or of changing the issuer.
+                    description: A phase of changing the issuer, or the clients' transport.
                     enum:
                     - Preparing
                     - Accepting
@@ -2366,7 +2378,7 @@ spec:
                     nullable: true
                     type: string
                   standby:
-                    description: "The other side of a change: the next until `Switching`, then the previous. Absent for plaintext."
+                    description: "The other side of a change: the next until `Switching`, then the previous."
                     nullable: true
                     properties:
                       secretName:

@@ -60,7 +60,7 @@ spec:
                 description: |-
                   Additional HTTP `Host` names accepted without TLS, such as store.example.com or *.example.com. The names of the pod
                   and the client Service, IP addresses and `localhost` are always accepted. Other names get 403, which prevents DNS
-                  rebinding. gRPC is exempt. Where the kind's example sets this field, omitting it turns the check off.
+                  rebinding. gRPC is exempt.
                 items:
                   maxLength: 253
                   type: string
@@ -91,22 +91,29 @@ spec:
               auth:
                 description: |-
                   The password that clients must send: with `AUTH` over the Redis protocol, as `Authorization: Bearer` over HTTP and gRPC.
-                  Without it, any client that can reach a member can consume and refund quota.
-                nullable: true
+                  By default the operator generates it.
                 properties:
+                  anonymous:
+                    description: >-
+                      If true, there is no password, and every client that reaches a member has full
+                      access.
+                    type: boolean
                   secretName:
-                    description: A Secret with the key `password`. Members reload it when it changes.
+                    description: >-
+                      Your own Secret with the key `password`, instead of the generated
+                      `NAME-TAG-auth`. Members reload it when it changes.
                     maxLength: 253
                     minLength: 1
+                    nullable: true
                     type: string
-                required:
-                - secretName
                 type: object
                 x-kubernetes-validations:
                 - message: >-
                     auth.secretName must be the name of a Secret in the same namespace, with the
                     key password
-                  rule: self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+                  rule: "!has(self.secretName) || self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')"
+                - message: auth.anonymous cannot be combined with auth.secretName; remove one
+                  rule: "!has(self.secretName) || !has(self.anonymous) || !self.anonymous"
               backpressure:
                 description: |-
                   Admission control: adaptive concurrency limits, priority queues and circuit breakers. Members reload changes without a
@@ -572,14 +579,14 @@ spec:
                 type: object
               networkPolicy:
                 description: >-
-                  The generated NetworkPolicy. By default it admits all clients and does not
-                  restrict egress.
+                  The generated NetworkPolicy. By default it admits all clients, unless another
+                  policy isolates the pods, and does not restrict egress.
                 nullable: true
                 properties:
                   clients:
                     description: >-
                       The NetworkPolicy peers that may reach the client and health ports. Absent
-                      admits all, and an empty list none.
+                      admits all unless another policy isolates the pods, and an empty list admits none.
                     items:
                       properties:
                         ipBlock:
@@ -795,6 +802,19 @@ spec:
                   If true, the operator makes no changes but still updates the status, and passes
                   a changed password on to clients.
                 type: boolean
+              persistence:
+                description: >-
+                  Whether members keep the counters of long windows on a volume. By default they
+                  do.
+                nullable: true
+                properties:
+                  enabled:
+                    default: true
+                    description: >-
+                      If false, members have no volume, and a restart resets their counters. It is
+                      not for mode `Cluster`.
+                    type: boolean
+                type: object
               podOverrides:
                 description: |-
                   A partial PodTemplateSpec, merged last, for settings that `pods` lacks. The container is named `member`. Overrides of
@@ -908,9 +928,7 @@ spec:
                 type: object
               replicas:
                 default: 1
-                description: |-
-                  Number of members. Counters survive restarts only in mode `Cluster`, where the first five members vote on counter
-                  ownership.
+                description: Number of members. In mode `Cluster`, the first five vote on counter ownership.
                 format: int32
                 type: integer
                 x-kubernetes-validations:
@@ -950,7 +968,9 @@ spec:
                   quota.
                 type: boolean
               rollout:
-                description: Canary steps and rollback policy. If absent, members are updated one at a time.
+                description: >-
+                  Canary steps and rollback policy. If absent, members are updated one at a time,
+                  and a failed revision is rolled back.
                 nullable: true
                 properties:
                   rollback:
@@ -997,17 +1017,6 @@ spec:
                 - message: "rollout.steps must go up: each step must update at least as many members as the previous one"
                   rule: "!has(self.steps) || self.steps.map(step, step.members).isSorted()"
               rules:
-                default:
-                - algorithm: TokenBucket
-                  by:
-                  - remote_address
-                  every: 1
-                  limit: 100
-                  mode: Enforce
-                  name: per-address
-                  onPartition: Local
-                  sharing: Owner
-                  unit: Second
                 description: |-
                   The rate limit rules. The default allows each `remote_address` 100 requests per second. Members reload changes atomically
                   without a restart, and a rule keeps its usage when its `limit` or `burst` changes.
@@ -1305,12 +1314,11 @@ spec:
               storage:
                 default:
                   retention:
-                    whenDeleted: Delete
-                    whenScaled: Delete
-                  size: 1Gi
-                description: |-
-                  The volume of each member in mode `Cluster`. It holds counter ownership and the counters of limits longer than an hour.
-                  The defaults of its fields depend on whether `storage` is stated, so state `size` and `retention` together.
+                    whenDeleted: Retain
+                    whenScaled: Retain
+                description: >-
+                  The volume of each member, for the counters of long windows, and in mode
+                  `Cluster` for counter ownership.
                 properties:
                   retention:
                     default:
@@ -1336,8 +1344,9 @@ spec:
                         type: string
                     type: object
                   size:
-                    default: 10Gi
-                    description: Size of each member's volume. It can be lowered only to `status.storageSize`.
+                    description: |-
+                      Size of each member's volume. By default it is twice what a member needs, in whole Gi, and the volumes are expanded only
+                      when the need outgrows them. It can be lowered only to `status.storageSize`.
                     maxLength: 24
                     type: string
                   storageClassName:
@@ -1350,9 +1359,9 @@ spec:
                 type: object
                 x-kubernetes-validations:
                 - message: "storage.size must be a quantity with a valid unit (Mi, Gi, Ti, M, G or T): write 10Gi, not 10gb or 10GB"
-                  rule: isQuantity(self.size)
+                  rule: "!has(self.size) || isQuantity(self.size)"
                 - message: "storage.size must be a quantity of at least 512Mi, such as 10Gi: the log, a snapshot and the free-space reserve must fit"
-                  rule: "!isQuantity(self.size) || quantity(self.size).compareTo(quantity('512Mi')) >= 0"
+                  rule: "!has(self.size) || !isQuantity(self.size) || quantity(self.size).compareTo(quantity('512Mi')) >= 0"
                 - message: >-
                     storage.storageClassName must be the name of a StorageClass; leave it out for
                     the cluster's default class
@@ -1362,8 +1371,7 @@ spec:
                     has(self.storageClassName) == has(oldSelf.storageClassName) &&
                     (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)
               tls:
-                description: TLS certificates. If set, clients must use TLS.
-                nullable: true
+                description: TLS certificates. By default the operator issues them, and clients must use TLS.
                 properties:
                   allowedPeers:
                     description: >-
@@ -1416,6 +1424,15 @@ spec:
                     required:
                     - issuerRef
                     type: object
+                  clients:
+                    default: Tls
+                    description: >-
+                      Whether the client ports use TLS. Members always use mutual TLS with each other
+                      and with the operator.
+                    enum:
+                    - Tls
+                    - Plaintext
+                    type: string
                   issuer:
                     description: A built-in issuer.
                     enum:
@@ -1445,12 +1462,12 @@ spec:
                     tls.secretName must be the name of a Secret in the same namespace, with the
                     keys tls.crt, tls.key and ca.crt
                   rule: "!has(self.secretName) || self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')"
-                - message: "tls needs exactly one of secretName, issuer and certManager; the simplest is issuer: Operator"
-                  rule: "[has(self.secretName), has(self.issuer), has(self.certManager)].exists_one(given, given)"
-                - message: "tls: altNames and lifetimeSeconds need issuer or certManager, and caLifetimeSeconds needs issuer"
+                - message: tls takes only one of secretName, issuer and certManager
+                  rule: "[has(self.secretName), has(self.issuer), has(self.certManager)].filter(given, given).size() <= 1"
+                - message: "tls: altNames and lifetimeSeconds do not apply to secretName, and caLifetimeSeconds applies only to the operator's CA"
                   rule: >-
                     (!has(self.secretName) || !has(self.altNames) && !has(self.lifetimeSeconds)) &&
-                    (has(self.issuer) || !has(self.caLifetimeSeconds))
+                    (!has(self.caLifetimeSeconds) || !has(self.secretName) && !has(self.certManager))
               tracing:
                 description: OpenTelemetry trace export. Off if absent.
                 nullable: true
@@ -1500,10 +1517,14 @@ spec:
               rule: self.mode != 'Standalone' || self.replicas <= 1
             - message: "replicas must be 1, or 3 and more in mode Cluster: counter ownership needs a majority, and two members tolerate no failure"
               rule: self.mode != 'Cluster' || self.replicas != 2
-            - message: "policyApi needs mode Cluster, which may have one replica: other modes have no volume on which to keep overrides"
+            - message: "persistence cannot be turned off in mode Cluster, which keeps counter ownership on its volumes: omit it"
+              rule: self.mode != 'Cluster' || !has(self.persistence) || self.persistence.enabled
+            - message: "persistence must stay, because the volumes cannot be removed: create a new rate limiter"
+              rule: "!has(self.persistence) || self.persistence.enabled || !(has(oldSelf.persistence) && oldSelf.persistence.enabled)"
+            - message: "policyApi needs mode Cluster, which may have one replica: other modes have no Raft group in which to keep overrides"
               rule: "!has(self.policyApi) || self.mode == 'Cluster'"
             - message: "policyApi.secretName must differ from auth.secretName: otherwise every client could raise its own limit"
-              rule: "!has(self.policyApi) || !has(self.auth) || self.policyApi.secretName != self.auth.secretName"
+              rule: "!has(self.policyApi) || !has(self.auth) || !has(self.auth.secretName) || self.policyApi.secretName != self.auth.secretName"
             - message: "mode cannot change to or from Cluster on an existing rate limiter: create a new one; only the counters are lost"
               rule: (self.mode == 'Cluster') == (oldSelf.mode == 'Cluster')
           status:
@@ -1973,7 +1994,7 @@ spec:
                 nullable: true
                 properties:
                   progress:
-                    description: Canary progress, if `spec.rollout` is set.
+                    description: The phase and the canary step.
                     nullable: true
                     properties:
                       ails:
@@ -2136,7 +2157,9 @@ spec:
                 nullable: true
                 properties:
                   active:
-                    description: What members and bindings connect with. Absent for plaintext.
+                    description: >-
+                      What members and bindings connect with. Absent while members from before 0.7.0
+                      have no certificate.
                     nullable: true
                     properties:
                       secretName:
@@ -2150,7 +2173,7 @@ spec:
                     - spec
                     type: object
                   phase:
-                    description: A phase of turning TLS on or off, or of changing the issuer.
+                    description: A phase of changing the issuer, or the clients' transport.
                     enum:
                     - Preparing
                     - Accepting
@@ -2159,7 +2182,7 @@ spec:
                     nullable: true
                     type: string
                   standby:
-                    description: "The other side of a change: the next until `Switching`, then the previous. Absent for plaintext."
+                    description: "The other side of a change: the next until `Switching`, then the previous."
                     nullable: true
                     properties:
                       secretName:
@@ -2276,7 +2299,7 @@ spec:
         type: object
         x-kubernetes-validations:
         - message: "storage.size can only grow, or go back to status.storageSize, which the volumes have reached: to have smaller volumes, create a new cluster and copy the data"
-          rule: "!isQuantity(self.spec.storage.size) || !isQuantity(oldSelf.spec.storage.size) || quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || has(oldSelf.status) && has(oldSelf.status.storageSize) && isQuantity(oldSelf.status.storageSize) && quantity(self.spec.storage.size).compareTo(quantity(oldSelf.status.storageSize)) >= 0"
+          rule: "!has(self.spec.storage.size) || !isQuantity(self.spec.storage.size) || (has(oldSelf.status) && has(oldSelf.status.storageSize) && isQuantity(oldSelf.status.storageSize) ? quantity(self.spec.storage.size).compareTo(quantity(oldSelf.status.storageSize)) >= 0 : !has(oldSelf.spec.storage.size)) || has(oldSelf.spec.storage.size) && (!isQuantity(oldSelf.spec.storage.size) || quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0)"
         - message: "metadata.name must be a DNS label of at most 40 characters that begins with a letter: pods and Services carry it with a suffix"
           rule: >-
             size(self.metadata.name) <= 40 &&

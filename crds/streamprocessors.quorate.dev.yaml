@@ -73,7 +73,7 @@ spec:
                 description: |-
                   Additional HTTP `Host` names accepted without TLS, such as store.example.com or *.example.com. The names of the pod
                   and the client Service, IP addresses and `localhost` are always accepted. Other names get 403, which prevents DNS
-                  rebinding. gRPC is exempt. Where the kind's example sets this field, omitting it turns the check off.
+                  rebinding. gRPC is exempt.
                 items:
                   maxLength: 253
                   type: string
@@ -102,22 +102,29 @@ spec:
                     self.all(origin,
                     origin.matches('^https?://([*][.])?[a-z0-9]([-a-z0-9._]*[a-z0-9])?(:[1-9][0-9]{0,4})?$'))
               auth:
-                description: "The password that HTTP clients must send as `Authorization: Bearer`."
-                nullable: true
+                description: "The password that HTTP clients must send as `Authorization: Bearer`. By default the operator generates it."
                 properties:
+                  anonymous:
+                    description: >-
+                      If true, there is no password, and every client that reaches a member has full
+                      access.
+                    type: boolean
                   secretName:
-                    description: A Secret with the key `password`. Members reload it when it changes.
+                    description: >-
+                      Your own Secret with the key `password`, instead of the generated
+                      `NAME-TAG-auth`. Members reload it when it changes.
                     maxLength: 253
                     minLength: 1
+                    nullable: true
                     type: string
-                required:
-                - secretName
                 type: object
                 x-kubernetes-validations:
                 - message: >-
                     auth.secretName must be the name of a Secret in the same namespace, with the
                     key password
-                  rule: self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+                  rule: "!has(self.secretName) || self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')"
+                - message: auth.anonymous cannot be combined with auth.secretName; remove one
+                  rule: "!has(self.secretName) || !has(self.anonymous) || !self.anonymous"
               backup:
                 description: Scheduled and on-demand savepoints.
                 nullable: true
@@ -219,10 +226,9 @@ spec:
                     - message: an object store needs secretName or workloadIdentity
                       rule: has(self.secretName) || has(self.workloadIdentity)
                   keep:
-                    default: 7
                     description: >-
                       How many good backups of this resource are kept. Suspect ones and those that
-                      failed verification do not count.
+                      failed verification do not count. Defaults to `7`.
                     format: int32
                     maximum: 200.0
                     minimum: 1.0
@@ -520,8 +526,9 @@ spec:
                     type: string
                   generateUser:
                     description: |-
-                      If true, generates the user `streamprocessor/NAME` with the rights that the script needs,
-                      and admits the members in the CommitLog's NetworkPolicy.
+                      Whether to generate the user `streamprocessor/NAME` with the rights that the script needs,
+                      and to admit the members in the CommitLog's NetworkPolicy. The default is true, unless `user`
+                      or `certificateSecretName` is set. With `false` alone, the job logs in as the first super user.
                     nullable: true
                     type: boolean
                   name:
@@ -530,7 +537,7 @@ spec:
                     minLength: 1
                     type: string
                   user:
-                    description: A user in its `auth.usersSecretName`. The default is its first super user.
+                    description: A user in its `auth.usersSecretName`, instead of a generated one.
                     maxLength: 253
                     minLength: 1
                     nullable: true
@@ -660,6 +667,13 @@ spec:
                   type: object
                 maxItems: 16
                 type: array
+              lateRows:
+                description: What happens to a row that arrives after its window has closed.
+                enum:
+                - Keep
+                - Drop
+                nullable: true
+                type: string
               limits:
                 default:
                   maxConnections: 1024
@@ -737,14 +751,14 @@ spec:
                 type: object
               networkPolicy:
                 description: >-
-                  The generated NetworkPolicy. By default it admits all clients and does not
-                  restrict egress.
+                  The generated NetworkPolicy. By default it admits all clients, unless another
+                  policy isolates the pods, and does not restrict egress.
                 nullable: true
                 properties:
                   clients:
                     description: >-
                       The NetworkPolicy peers that may reach the client and health ports. Absent
-                      admits all, and an empty list none.
+                      admits all unless another policy isolates the pods, and an empty list admits none.
                     items:
                       properties:
                         ipBlock:
@@ -1286,7 +1300,9 @@ spec:
                 - message: restoreFrom needs exactly one of s3, gcs, azure and volume
                   rule: "(has(self.s3) ? 1 : 0) + (has(self.gcs) ? 1 : 0) + (has(self.azure) ? 1 : 0) + (has(self.volume) ? 1 : 0) == 1"
               rollout:
-                description: Canary steps and rollback policy. If absent, members are updated one at a time.
+                description: >-
+                  Canary steps and rollback policy. If absent, members are updated one at a time,
+                  and a failed revision is rolled back.
                 nullable: true
                 properties:
                   rollback:
@@ -1547,9 +1563,9 @@ spec:
                 type: object
                 x-kubernetes-validations:
                 - message: "storage.size must be a quantity with a valid unit (Mi, Gi, Ti, M, G or T): write 10Gi, not 10gb or 10GB"
-                  rule: isQuantity(self.size)
+                  rule: "!has(self.size) || isQuantity(self.size)"
                 - message: "storage.size must be a quantity of at least 512Mi, such as 10Gi: the log, a snapshot and the free-space reserve must fit"
-                  rule: "!isQuantity(self.size) || quantity(self.size).compareTo(quantity('512Mi')) >= 0"
+                  rule: "!has(self.size) || !isQuantity(self.size) || quantity(self.size).compareTo(quantity('512Mi')) >= 0"
                 - message: >-
                     storage.storageClassName must be the name of a StorageClass; leave it out for
                     the cluster's default class
@@ -1559,8 +1575,7 @@ spec:
                     has(self.storageClassName) == has(oldSelf.storageClassName) &&
                     (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)
               tls:
-                description: TLS certificates. If set, clients must use TLS.
-                nullable: true
+                description: TLS certificates. By default the operator issues them, and clients must use TLS.
                 properties:
                   allowedPeers:
                     description: >-
@@ -1613,6 +1628,15 @@ spec:
                     required:
                     - issuerRef
                     type: object
+                  clients:
+                    default: Tls
+                    description: >-
+                      Whether the client ports use TLS. Members always use mutual TLS with each other
+                      and with the operator.
+                    enum:
+                    - Tls
+                    - Plaintext
+                    type: string
                   issuer:
                     description: A built-in issuer.
                     enum:
@@ -1642,12 +1666,12 @@ spec:
                     tls.secretName must be the name of a Secret in the same namespace, with the
                     keys tls.crt, tls.key and ca.crt
                   rule: "!has(self.secretName) || self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')"
-                - message: "tls needs exactly one of secretName, issuer and certManager; the simplest is issuer: Operator"
-                  rule: "[has(self.secretName), has(self.issuer), has(self.certManager)].exists_one(given, given)"
-                - message: "tls: altNames and lifetimeSeconds need issuer or certManager, and caLifetimeSeconds needs issuer"
+                - message: tls takes only one of secretName, issuer and certManager
+                  rule: "[has(self.secretName), has(self.issuer), has(self.certManager)].filter(given, given).size() <= 1"
+                - message: "tls: altNames and lifetimeSeconds do not apply to secretName, and caLifetimeSeconds applies only to the operator's CA"
                   rule: >-
                     (!has(self.secretName) || !has(self.altNames) && !has(self.lifetimeSeconds)) &&
-                    (has(self.issuer) || !has(self.caLifetimeSeconds))
+                    (!has(self.caLifetimeSeconds) || !has(self.secretName) && !has(self.certManager))
               tracing:
                 description: OpenTelemetry trace export. Off if absent.
                 nullable: true
@@ -1899,7 +1923,9 @@ spec:
                     nullable: true
                     type: string
                   defaultUser:
-                    description: Its first super user that can have a password.
+                    description: |-
+                      The same, if the job has logged in as that user since before 0.7.0, and `spec.commitLog` has
+                      only a name.
                     nullable: true
                     type: string
                   found:
@@ -1907,6 +1933,10 @@ spec:
                     type: boolean
                   name:
                     description: Its name.
+                    type: string
+                  superUser:
+                    description: Its first super user that can have a password.
+                    nullable: true
                     type: string
                   usersSecretName:
                     description: Its `auth.usersSecretName`.
@@ -2357,7 +2387,7 @@ spec:
                 nullable: true
                 properties:
                   progress:
-                    description: Canary progress, if `spec.rollout` is set.
+                    description: The phase and the canary step.
                     nullable: true
                     properties:
                       ails:
@@ -2520,7 +2550,9 @@ spec:
                 nullable: true
                 properties:
                   active:
-                    description: What members and bindings connect with. Absent for plaintext.
+                    description: >-
+                      What members and bindings connect with. Absent while members from before 0.7.0
+                      have no certificate.
                     nullable: true
                     properties:
                       secretName:
@@ -2534,7 +2566,7 @@ spec:
                     - spec
                     type: object
                   phase:
-                    description: A phase of turning TLS on or off, or of changing the issuer.
+                    description: A phase of changing the issuer, or the clients' transport.
                     enum:
                     - Preparing
                     - Accepting
@@ -2543,7 +2575,7 @@ spec:
                     nullable: true
                     type: string
                   standby:
-                    description: "The other side of a change: the next until `Switching`, then the previous. Absent for plaintext."
+                    description: "The other side of a change: the next until `Switching`, then the previous."
                     nullable: true
                     properties:
                       secretName:

@@ -678,8 +678,8 @@ spec:
                 properties:
                   clients:
                     description: >-
-                      The NetworkPolicy peers that may reach `port`. Absent admits all, and an empty
-                      list none.
+                      The NetworkPolicy peers that may reach `port`. Absent admits all unless another
+                      policy isolates the pods, and an empty list admits none.
                     items:
                       properties:
                         ipBlock:
@@ -1165,7 +1165,7 @@ spec:
                       nullable: true
                       type: string
                     user:
-                      description: The user to log in as, for a Cache with `acl` or a CommitLog with `auth`.
+                      description: The user to log in as, for a Cache with `acl` or a CommitLog.
                       maxLength: 253
                       minLength: 1
                       nullable: true
@@ -1586,7 +1586,7 @@ spec:
                 nullable: true
                 properties:
                   progress:
-                    description: Canary progress, if `spec.rollout` is set.
+                    description: The phase and the canary step.
                     nullable: true
                     properties:
                       ails:
@@ -1749,7 +1749,9 @@ spec:
                 nullable: true
                 properties:
                   active:
-                    description: What members and bindings connect with. Absent for plaintext.
+                    description: >-
+                      What members and bindings connect with. Absent while members from before 0.7.0
+                      have no certificate.
                     nullable: true
                     properties:
                       secretName:
@@ -1763,7 +1765,7 @@ spec:
                     - spec
                     type: object
                   phase:
-                    description: A phase of turning TLS on or off, or of changing the issuer.
+                    description: A phase of changing the issuer, or the clients' transport.
                     enum:
                     - Preparing
                     - Accepting
@@ -1772,7 +1774,7 @@ spec:
                     nullable: true
                     type: string
                   standby:
-                    description: "The other side of a change: the next until `Switching`, then the previous. Absent for plaintext."
+                    description: "The other side of a change: the next until `Switching`, then the previous."
                     nullable: true
                     properties:
                       secretName:

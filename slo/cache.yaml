@@ -239,6 +239,20 @@ groups:
     annotations:
       runbook: docs/runbooks/QuorateRequestsRefused.md
       summary: "Cache default/demo: {{ $labels.pod }} is unable to serve some requests: {{ $labels.cause }}"
+  - alert: QuorateCertificateEnds
+    expr: >-
+      min by (pod)
+      (quorate_certificate_remaining_seconds{namespace="default",pod=~"demo-che-[0-9]+"}) < 0.25 * max by (pod)
+      (max_over_time(quorate_certificate_remaining_seconds{namespace="default",pod=~"demo-che-[0-9]+"}[14d]))
+    for: 15m
+    labels:
+      kind: Cache
+      name: demo
+      namespace: default
+      severity: ticket
+    annotations:
+      runbook: docs/runbooks/QuorateCertificateEnds.md
+      summary: "Cache default/demo: the TLS certificate of {{ $labels.pod }} expires soon and has not been renewed"
   - alert: QuorateClientsRefused
     expr: >-
       max by (pod)
@@ -252,6 +266,32 @@ groups:
     annotations:
       runbook: docs/runbooks/QuorateClientsRefused.md
       summary: "Cache default/demo: {{ $labels.pod }} is rejecting connections because it has reached limits.maxClients (10000)"
+  - alert: QuorateDiskFull
+    expr: >-
+      min by (pod)
+      (quorate_group_free_bytes{namespace="default",pod=~"demo-che-[0-9]+"}) < 174483046
+    for: 1m
+    labels:
+      kind: Cache
+      name: demo
+      namespace: default
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateDiskFull.md
+      summary: "Cache default/demo: {{ $labels.pod }} has less than 174483046 bytes of free disk space. It rejects writes below 67108864"
+  - alert: QuorateDiskFills
+    expr: >-
+      min by (pod)
+      (predict_linear(quorate_group_free_bytes{namespace="default",pod=~"demo-che-[0-9]+"}[6h], 345600)) < 67108864
+    for: 1h
+    labels:
+      kind: Cache
+      name: demo
+      namespace: default
+      severity: ticket
+    annotations:
+      runbook: docs/runbooks/QuorateDiskFills.md
+      summary: "Cache default/demo: the volume of {{ $labels.pod }} is predicted to fill up within four days"
 - name: Cache default/demo, days
   interval: 4m
   rules:

@@ -239,6 +239,20 @@ groups:
     annotations:
       runbook: docs/runbooks/QuorateRequestsRefused.md
       summary: "CommitLog default/demo: {{ $labels.pod }} is unable to serve some requests: {{ $labels.cause }}"
+  - alert: QuorateCertificateEnds
+    expr: >-
+      min by (pod)
+      (quorate_certificate_remaining_seconds{namespace="default",pod=~"demo-clg-[0-9]+"}) < 0.25 * max by (pod)
+      (max_over_time(quorate_certificate_remaining_seconds{namespace="default",pod=~"demo-clg-[0-9]+"}[14d]))
+    for: 15m
+    labels:
+      kind: CommitLog
+      name: demo
+      namespace: default
+      severity: ticket
+    annotations:
+      runbook: docs/runbooks/QuorateCertificateEnds.md
+      summary: "CommitLog default/demo: the TLS certificate of {{ $labels.pod }} expires soon and has not been renewed"
   - alert: QuorateDataOffline
     expr: >-
       max by (pod)

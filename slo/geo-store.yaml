@@ -523,6 +523,20 @@ groups:
     annotations:
       runbook: docs/runbooks/QuorateRequestsRefused.md
       summary: "GeoStore default/demo: {{ $labels.pod }} is unable to serve some requests: {{ $labels.cause }}"
+  - alert: QuorateCertificateEnds
+    expr: >-
+      min by (pod)
+      (quorate_certificate_remaining_seconds{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+"}) < 0.25 * max by (pod)
+      (max_over_time(quorate_certificate_remaining_seconds{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+"}[14d]))
+    for: 15m
+    labels:
+      kind: GeoStore
+      name: demo
+      namespace: default
+      severity: ticket
+    annotations:
+      runbook: docs/runbooks/QuorateCertificateEnds.md
+      summary: "GeoStore default/demo: the TLS certificate of {{ $labels.pod }} expires soon and has not been renewed"
   - alert: QuorateClientsRefused
     expr: >-
       max by (pod)

@@ -615,6 +615,20 @@ groups:
     annotations:
       runbook: docs/runbooks/QuorateRequestsRefused.md
       summary: "KvStore default/demo: {{ $labels.pod }} is unable to serve some requests: {{ $labels.cause }}"
+  - alert: QuorateCertificateEnds
+    expr: >-
+      min by (pod)
+      (quorate_certificate_remaining_seconds{namespace="default",pod=~"demo-kvs-[0-9]+"}) < 0.25 * max by (pod)
+      (max_over_time(quorate_certificate_remaining_seconds{namespace="default",pod=~"demo-kvs-[0-9]+"}[14d]))
+    for: 15m
+    labels:
+      kind: KvStore
+      name: demo
+      namespace: default
+      severity: ticket
+    annotations:
+      runbook: docs/runbooks/QuorateCertificateEnds.md
+      summary: "KvStore default/demo: the TLS certificate of {{ $labels.pod }} expires soon and has not been renewed"
   - alert: QuorateClientsRefused
     expr: >-
       max by (pod)

@@ -411,7 +411,9 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConditions:
-  - expression: oldObject.spec.?storage.retention.whenDeleted.orValue('Retain') == 'Delete'
+  - expression: >-
+      oldObject.spec.?storage.retention.whenDeleted.orValue('Retain') == 'Delete' &&
+      oldObject.spec.?persistence.enabled.orValue(true)
     name: its-volumes-go-with-it
   matchConstraints:
     resourceRules:
@@ -423,6 +425,8 @@ spec:
       - DELETE
       resources:
       - raftclusters
+      - caches
+      - ratelimiters
       - commitlogs
       - geostores
       - jobqueues
