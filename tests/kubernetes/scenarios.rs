@@ -46,7 +46,7 @@ const SCENARIOS: [(&str, Check); 14] = [
 ];
 
 #[test]
-#[ignore = "repeats the fast tier: see docs/internals/cluster.md"]
+#[ignore = "started by hand, to repeat the fast tier: see docs/internals/cluster.md"]
 fn the_selected_scenarios_pass() -> Result<()> {
     let _lock = lock_machine();
     let cluster = start_cluster()?;
