@@ -1,13 +1,14 @@
 //! The workloads, Services and NetworkPolicies that the operator would create for Quorate's resources in the manifests.
 
 use anyhow::{Result, anyhow};
+use k8s_openapi::api::networking::v1::NetworkPolicy;
 use quorate_dry_run::OperatorSettings;
 use quorate_local::resource_types;
-use quorate_plan::{APP, Env, Platform, Stage};
+use quorate_plan::{APP, Env, Object, Observed, Platform, Stage, isolating_selector};
 use serde_json::{Value, json};
 
 use super::inventory::Inventory;
-use super::kinds::{DEPLOYMENT, Kind, metadata};
+use super::kinds::{DEPLOYMENT, Kind, POLICY, metadata};
 use crate::manifest::label;
 
 /// Where the documented installation puts the operator.
@@ -54,7 +55,13 @@ async fn objects(inventory: &Inventory) -> Result<Vec<Value>> {
             .filter(|it| metadata(it, "namespace") == namespace);
         let mut neighbours: Vec<Value> = in_manifests.cloned().collect();
         neighbours.extend(used_live_resources(inventory, resource).await?);
-        objects.extend(build(resource, &neighbours, &env(&operators, namespace))?);
+        let observed = observe_policies(inventory, namespace).await?;
+        objects.extend(build(
+            resource,
+            &neighbours,
+            &observed,
+            &env(&operators, namespace),
+        )?);
     }
     objects.retain(|object| {
         let identity =
@@ -70,6 +77,26 @@ async fn objects(inventory: &Inventory) -> Result<Vec<Value>> {
 
 pub(super) fn is_resource(object: &Value) -> bool {
     (resource_types().of_object(object)).is_some_and(|it| it.custom.is_some())
+}
+
+/// The policies that the operator would find in a namespace once the manifests are applied.
+async fn observe_policies(inventory: &Inventory, namespace: &str) -> Result<Observed> {
+    let live = inventory.live_if_permitted(POLICY.query(Some(namespace)));
+    let mut documents = live.await?.unwrap_or_default();
+    documents.retain(|it| {
+        inventory
+            .document(POLICY, Some(namespace), metadata(it, "name"))
+            .is_none()
+    });
+    documents.extend(inventory.documents(POLICY, Some(namespace)).cloned());
+    // An invalid policy is reported later, if it is at one end of the connection.
+    let parsed = documents.into_iter().map(serde_json::from_value);
+    let policies: Vec<NetworkPolicy> = parsed.filter_map(Result::ok).collect();
+    Ok(Observed {
+        isolating_selectors: Some(policies.iter().filter_map(isolating_selector).collect()),
+        objects: policies.into_iter().map(Object::NetworkPolicy).collect(),
+        ..Observed::default()
+    })
 }
 
 /// The cluster's resources that a resource lists in `spec.uses`.
@@ -98,7 +125,12 @@ fn env(operators: &[&Value], namespace: &str) -> Env {
     env
 }
 
-fn build(resource: &Value, neighbours: &[Value], env: &Env) -> Result<Vec<Value>> {
+fn build(
+    resource: &Value,
+    neighbours: &[Value],
+    observed: &Observed,
+    env: &Env,
+) -> Result<Vec<Value>> {
     let kind = resource_types()
         .of_object(resource)
         .and_then(|it| it.custom);
@@ -106,7 +138,9 @@ fn build(resource: &Value, neighbours: &[Value], env: &Env) -> Result<Vec<Value>
         .expect("it is one of Quorate's resources")
         .validate(resource, env))
     .map_err(|rejected| anyhow!("{}: {rejected}", label(resource)))?;
-    let objects = desired.build(&Stage::default()).into_iter();
+    let objects = desired
+        .isolate(desired.build(&Stage::default()), observed)
+        .into_iter();
     let objects = objects.chain(desired.connection_policies(neighbours));
     Ok(objects.map(|object| json!(object)).collect())
 }

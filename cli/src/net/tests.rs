@@ -211,3 +211,28 @@ fn a_malformed_destination_is_refused() {
         assert!(text.parse::<Destination>().is_err(), "{text}");
     }
 }
+
+#[tokio::test]
+async fn resources_do_not_open_a_default_deny() {
+    let open = r"
+{ apiVersion: quorate.dev/v1alpha1, kind: Cache, metadata: { name: sessions }, spec: {} }
+---
+apiVersion: quorate.dev/v1alpha1
+kind: WebApp
+metadata: { name: shop }
+spec: { image: 'shop:1', uses: [{ kind: Cache, name: sessions }] }
+---
+{ apiVersion: v1, kind: Pod, metadata: { name: other }, spec: { containers: [{ name: a }] } }
+";
+    let closed = format!(
+        "{open}---\napiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\nmetadata: {{ name: deny }}\nspec: {{ podSelector: {{}} }}"
+    );
+    for (yaml, verdict) in [(open, "allowed"), (&closed, "denied")] {
+        let cases = [
+            ("other cache/sessions:6379", verdict, ""),
+            ("other webapp/shop:http", verdict, ""),
+            ("webapp/shop cache/sessions:6379", "allowed", ""),
+        ];
+        check(yaml, &cases).await;
+    }
+}

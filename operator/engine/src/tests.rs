@@ -50,7 +50,7 @@ impl AnyKind for Deletes {
         kinds()[0].names()
     }
 
-    fn deletions(&self, _: &Value, _: &Value) -> Vec<quorate_plan::Deletion> {
+    fn impacts(&self, _: &Value, _: &Value) -> Vec<quorate_plan::Impact> {
         Vec::new()
     }
 
@@ -124,6 +124,10 @@ impl AnyKind for Deletes {
 }
 
 impl AnyDesired for Deletes {
+    fn isolate(&self, objects: Objects<Prepared>, _: &Observed) -> Objects<Prepared> {
+        objects
+    }
+
     fn token_secrets(&self) -> Vec<quorate_plan::TokenSecret> {
         Vec::new()
     }

@@ -27,6 +27,7 @@ use quorate_plan::{AnalysisRun, AnyKind, Object, ObjectType, PrometheusRule};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::foreign_policies::{self, ForeignPolicies};
 use crate::integrations::Integrations;
 use crate::packed::{Detail, Owner, Packed};
 use crate::watch_health::WatchHealth;
@@ -41,7 +42,7 @@ const PAGE_SIZE: u32 = 50;
 const SYNC_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The caches that every reconcile reads.
-const COMMON_PLURALS: [&str; 8] = [
+const COMMON_PLURALS: [&str; 9] = [
     "statefulsets",
     "pods",
     "persistentvolumeclaims",
@@ -50,6 +51,7 @@ const COMMON_PLURALS: [&str; 8] = [
     "services",
     "networkpolicies",
     "poddisruptionbudgets",
+    foreign_policies::WATCH,
 ];
 
 /// A stream of the resources whose objects changed.
@@ -65,6 +67,7 @@ pub(crate) struct Caches {
     pub config_maps: Cache<ConfigMap>,
     pub services: Cache<Service>,
     pub network_policies: Cache<NetworkPolicy>,
+    pub foreign_policies: ForeignPolicies,
     pub budgets: Cache<PodDisruptionBudget>,
     /// Present only if the CRD is installed. Startup does not wait for it to sync.
     pub rules: Option<Cache<PrometheusRule>>,
@@ -85,6 +88,10 @@ impl Caches {
     ) -> (Self, ChangedOwners) {
         let mut touched = ChangedOwners::new();
         let watches = WatchHealth::default();
+        let foreign_policies = ForeignPolicies::default();
+        // They have no owner. The periodic poll of each resource notices their changes.
+        let updates = foreign_policies.watch(api_of(client, namespace), &watches);
+        touched.push(Box::pin(updates.filter_map(|()| std::future::ready(None))));
         let rules = (neighbours.rules_as == RulesFormat::PrometheusRule)
             .then(|| cache(client, namespace, |_| {}, &watches, &mut touched));
         let analyses = neighbours.analyses.then(|| {
@@ -134,6 +141,7 @@ impl Caches {
             services: cache(client, namespace, |_| {}, &watches, &mut touched),
             network_policies: cache(client, namespace, |_| {}, &watches, &mut touched),
             budgets: cache(client, namespace, |_| {}, &watches, &mut touched),
+            foreign_policies,
             rules,
             analyses,
             watches,
@@ -176,6 +184,7 @@ impl Caches {
             self.config_maps.store.wait_until_ready(),
             self.services.store.wait_until_ready(),
             self.network_policies.store.wait_until_ready(),
+            self.foreign_policies.wait_until_synced(),
             self.budgets.store.wait_until_ready(),
         );
     }
@@ -213,12 +222,14 @@ impl Caches {
             config_maps,
             services,
             network_policies,
+            foreign_policies,
             budgets,
             rules,
             analyses,
             applications,
             watches: _,
         } = self;
+        foreign_policies.hash_versions(&owner.resource.namespace, hasher);
         let objects = [
             stateful_sets.packed(owner),
             pods.packed(owner),
@@ -428,11 +439,17 @@ where
         + Sync
         + 'static,
 {
-    let api: Api<K> = match namespace {
+    cache_of(api_of(client, namespace), trim, watches, touched)
+}
+
+fn api_of<K>(client: &Client, namespace: Option<&str>) -> Api<K>
+where
+    K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
+{
+    match namespace {
         Some(namespace) => Api::namespaced(client.clone(), namespace),
         None => Api::all(client.clone()),
-    };
-    cache_of(api, trim, watches, touched)
+    }
 }
 
 fn cache_of<K>(

@@ -342,6 +342,7 @@ impl KubeHost {
             claims,
             objects,
             nodes: self.shared.nodes.nodes(),
+            isolating_selectors: caches.foreign_policies.selectors(&owner.resource.namespace),
             argo: self.argo(&owner.resource, &resource),
             application_types: caches.application_types(),
             monitor_labels: self.shared.rule_options.labels.clone(),

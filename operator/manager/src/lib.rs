@@ -17,6 +17,7 @@ mod dependencies;
 mod drift;
 mod election;
 mod events;
+mod foreign_policies;
 mod health;
 mod host;
 mod inputs;

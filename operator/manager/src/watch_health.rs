@@ -61,12 +61,25 @@ impl WatchHealth {
     {
         let plural = api.resource_url().rsplit('/').next();
         let plural = plural.expect("a URL has a segment").to_owned();
+        self.watch_as(plural, api, config)
+    }
+
+    /// Like [`Self::watch`], for a second watch of the same objects, which needs another name.
+    pub fn watch_as<K>(
+        &self,
+        name: String,
+        api: Api<K>,
+        config: Config,
+    ) -> BoxStream<'static, watcher::Result<Event<K>>>
+    where
+        K: Resource + Clone + Debug + DeserializeOwned + Send + 'static,
+    {
         let health = self.clone();
         let mut events = watcher::watcher(api, config).boxed();
         stream::poll_fn(move |context| {
             let polled = events.poll_next_unpin(context);
             let mut states = health.states();
-            let state = states.entry(plural.clone()).or_default();
+            let state = states.entry(name.clone()).or_default();
             state.update(&polled, Instant::now());
             polled
         })

@@ -7,6 +7,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use quorate_wire::{CertificateProblem, MemberStatus};
 
 use crate::{Argo, BoundClient, Dependencies, Nodes, Object, ObjectType};
@@ -27,6 +28,9 @@ pub struct Observed {
     /// Everything else that the resource owns.
     pub objects: Vec<Object>,
     pub nodes: Nodes,
+    /// The [`crate::isolating_selector`] of each NetworkPolicy in the namespace. `None` if the host
+    /// does not know them, which leaves the generated policies as open or closed as they are.
+    pub isolating_selectors: Option<Vec<LabelSelector>>,
     /// By StatefulSet name: why its controller could not create a pod (a quota, an admission plugin).
     pub denials: BTreeMap<String, String>,
     /// By pod name: the latest event of a pending pod, if that is a warning.

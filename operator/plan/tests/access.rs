@@ -379,3 +379,62 @@ fn a_workload_identity_reaches_the_members_and_not_the_workers() {
         }
     }
 }
+
+/// The first policy of a default resource, among these other policies and its own live one.
+fn policy_among(kind: &dyn AnyKind, others: Option<&[Value]>, live: Option<&Value>) -> Value {
+    let selector = |spec: &Value| {
+        let policy = serde_json::from_value(json!({ "spec": spec })).unwrap();
+        quorate_plan::isolating_selector(&policy)
+    };
+    let live = live.map(|it| serde_json::from_value(it.clone()).unwrap());
+    let observed = Observed {
+        isolating_selectors: others.map(|it| it.iter().filter_map(selector).collect()),
+        objects: Vec::from_iter(live.map(quorate_plan::Object::NetworkPolicy)),
+        ..Observed::default()
+    };
+    let objects =
+        desired(kind, json!({}), Value::Null).build_observed(&Stage::default(), &observed);
+    json!(objects.iter().find(|it| it.kind() == "NetworkPolicy"))
+}
+
+#[test]
+fn a_policy_does_not_open_pods_that_another_isolates() {
+    let deny = [json!({ "podSelector": {} })];
+    let unrelated = [
+        json!({ "podSelector": {}, "policyTypes": ["Egress"] }),
+        json!({ "podSelector": { "matchLabels": { "app": "other" } } }),
+    ];
+    for kind in stateful_kinds() {
+        let open = policy_among(*kind, Some(&unrelated), None);
+        assert_eq!(admitted(&open, "client"), None, "{kind:?}");
+        // The default-deny may come after the resource.
+        for live in [None, Some(&open)] {
+            let closed = policy_among(*kind, Some(&deny), live);
+            let stated = &policies(*kind, json!({ "networkPolicy": { "clients": [] } }))[0];
+            for port in ["client", "health", "admin", "peer", "bus"] {
+                let peers = |policy| {
+                    let peers = admitted(policy, port).expect("the port is closed");
+                    std::collections::BTreeSet::from_iter(peers.iter().map(Value::to_string))
+                };
+                assert!(peers(&closed).is_subset(&peers(stated)), "{kind:?} {port}");
+            }
+            let health = json!(admitted(&closed, "health")).to_string();
+            assert!(health.contains("quorate-operator"), "{kind:?}");
+            assert_eq!(policy_among(*kind, None, Some(&closed)), closed);
+            assert_eq!(policy_among(*kind, Some(&[]), Some(&closed)), open);
+        }
+    }
+}
+
+#[test]
+fn a_policy_of_an_earlier_release_keeps_its_clients() {
+    let deny = [json!({ "podSelector": {} })];
+    for kind in stateful_kinds() {
+        let earlier = &policies(*kind, json!({}))[0];
+        assert_eq!(policy_among(*kind, Some(&deny), Some(earlier)), *earlier);
+        // Without a default-deny at the upgrade, no client depends on overriding one.
+        let upgraded = policy_among(*kind, Some(&[]), Some(earlier));
+        let later = policy_among(*kind, Some(&deny), Some(&upgraded));
+        assert!(admitted(&later, "client").is_some(), "{kind:?}");
+    }
+}

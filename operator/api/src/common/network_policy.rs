@@ -20,7 +20,7 @@ const SETTINGS_ARE_USED: Rule = (
 pub struct NetworkPolicy {
     /// If false, the operator creates no NetworkPolicy and deletes its own.
     pub enabled: bool,
-    /// The NetworkPolicy peers that may reach the client and health ports. Absent admits all, and an empty list none.
+    /// The NetworkPolicy peers that may reach the client and health ports. Absent admits all unless another policy isolates the pods, and an empty list admits none.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "peers")]
     pub clients: Option<Vec<NetworkPolicyPeer>>,

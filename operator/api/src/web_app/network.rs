@@ -87,7 +87,7 @@ pub struct Security {
     /// `ingress` closes all ports but the application's. `strict` also limits egress to DNS,
     /// `uses`, the trace collector and `egress`. `none` restricts nothing.
     pub network_policy: Isolation,
-    /// The NetworkPolicy peers that may reach `port`. Absent admits all, and an empty list none.
+    /// The NetworkPolicy peers that may reach `port`. Absent admits all unless another policy isolates the pods, and an empty list admits none.
     #[schemars(schema_with = "peers")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clients: Option<Vec<NetworkPolicyPeer>>,

@@ -53,7 +53,7 @@ impl AnyKind for WebApps {
     }
 
     /// Its pods have no volume that stores data.
-    fn deletions(&self, _: &Value, _: &Value) -> Vec<crate::Deletion> {
+    fn impacts(&self, _: &Value, _: &Value) -> Vec<crate::Impact> {
         Vec::new()
     }
 
@@ -135,7 +135,12 @@ impl AnyDesired for ValidWebApp {
     }
 
     fn build_observed(&self, _: &Stage, observed: &Observed) -> Objects<Prepared> {
-        Objects::prepared(Plan::of(self, observed, &mut observed.dependencies.reader()).objects())
+        let objects = Plan::of(self, observed, &mut observed.dependencies.reader()).objects();
+        self.isolate(Objects::prepared(objects), observed)
+    }
+
+    fn isolate(&self, objects: Objects<Prepared>, observed: &Observed) -> Objects<Prepared> {
+        crate::common::isolation::apply(objects, observed, |_, rules| network::close(self, rules))
     }
 
     fn connection_policies(&self, resources: &[Value]) -> Vec<Object> {

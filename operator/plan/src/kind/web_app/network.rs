@@ -1,5 +1,6 @@
 //! Builds the Service, routes and NetworkPolicies of a WebApp.
 
+use k8s_openapi::api::networking::v1::NetworkPolicyIngressRule;
 use quorate_api::web_app::{Isolation, Strategy};
 use serde_json::{Value, json};
 
@@ -123,6 +124,20 @@ pub(super) fn connection_policies(
         ));
     }
     policies
+}
+
+/// Limits the rules without sources to `security.clients`.
+pub(super) fn close(app: &ValidWebApp, rules: &mut Vec<NetworkPolicyIngressRule>) {
+    let clients = app
+        .spec
+        .security
+        .clients
+        .clone()
+        .filter(|it| !it.is_empty());
+    rules.retain_mut(|rule| {
+        rule.from = rule.from.take().or_else(|| clients.clone());
+        rule.from.is_some()
+    });
 }
 
 fn own_policy(app: &ValidWebApp) -> Object {

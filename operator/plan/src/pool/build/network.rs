@@ -12,7 +12,7 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use super::tracing;
 use crate::common::endpoint::{EndpointHost, locate};
 use crate::common::owner::matching;
-use crate::pool::{Audience, Pool};
+use crate::pool::{Audience, Pool, Port};
 use crate::{Env, Owner, Platform};
 
 /// The operator's pods, and the label by which Kubernetes itself names a namespace.
@@ -37,7 +37,7 @@ pub(super) fn policy(pool: &Pool, env: &Env) -> NetworkPolicy {
 }
 
 /// Client and health ports are open to clients, peer ports to members, and the admin port to members and the operator.
-/// This is a second defence besides mutual TLS, and the only one without it.
+/// This is a second defence besides mutual TLS.
 fn ingress(pool: &Pool, env: &Env) -> Vec<NetworkPolicyIngressRule> {
     let has_workers = pool
         .program
@@ -95,6 +95,38 @@ fn ingress(pool: &Pool, env: &Env) -> Vec<NetworkPolicyIngressRule> {
     rules
         .chain(pool.credentials.runs_user_code.then_some(own_pool))
         .collect()
+}
+
+/// Limits the rules without sources in the policy `name` as `clients: []` would.
+pub(crate) fn close(
+    name: &str,
+    rules: &mut Vec<NetworkPolicyIngressRule>,
+    pools: &[Pool],
+    env: &Env,
+) {
+    let mut admitted = vec![pods(pools[0].owner.all())];
+    let pool = pools.iter().find(|pool| pool.set == name);
+    admitted.extend(pool.into_iter().flat_map(|pool| pool.own_clients.clone()));
+    let mut operator_ports = Vec::new();
+    for rule in rules.iter_mut().filter(|rule| rule.from.is_none()) {
+        rule.from = Some(admitted.clone());
+        let has_port = |name: &&str| {
+            let port = Some(IntOrString::String((*name).into()));
+            rule.ports.iter().flatten().any(|it| it.port == port)
+        };
+        operator_ports.extend(
+            [Port::ADMIN.name, Port::HEALTH.name]
+                .into_iter()
+                .filter(has_port),
+        );
+    }
+    if !operator_ports.is_empty() {
+        let namespace = env.operator_namespace.as_deref();
+        rules.push(allow(
+            &operator_ports,
+            namespace.map(|it| vec![operator(it)]),
+        ));
+    }
 }
 
 /// The spec's rules, after those for the resource's own pods, DNS, the API server and the
