@@ -8,7 +8,7 @@ use super::{marks, predicates, status};
 use crate::Refusal;
 use crate::pool::{
     Disruption, Member, MemberSet, Outage, Reason, ReasonMessage, RefusalMessage, Step, View,
-    is_idle, refuse,
+    deleted_claims, is_idle, refuse,
 };
 
 impl<'a> MemberSet<'a> for Group<'a> {
@@ -67,6 +67,10 @@ impl<'a> MemberSet<'a> for Group<'a> {
         member: &Member<'a>,
         disruption: Disruption,
     ) -> Result<(), RefusalMessage> {
+        if disruption == Disruption::Restart {
+            let has_other_copy = || predicates::may_replace_disk(self, member).is_ok();
+            deleted_claims::may_restart(&self.view, member, has_other_copy)?;
+        }
         self.restarts.risks.check(&self.view, member, disruption)
     }
 

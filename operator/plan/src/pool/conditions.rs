@@ -13,6 +13,7 @@ use quorate_wire::{
 use super::availability::{Unconfirmed, unresponsive_members};
 use super::canary;
 use super::colocation;
+use super::deleted_claims;
 use super::member_set::MemberSet;
 use super::observed_members::Member;
 use super::predicates::error_budget_allows;
@@ -269,6 +270,7 @@ fn degradation(member_set: &dyn MemberSet<'_>, step: &Step) -> Option<ReasonMess
     let dependency = step.busy.clone();
     let found = rolled_back(view)
         .or_else(|| unresponsive_members(view))
+        .or_else(|| deleted_claims::degradation(view))
         .or_else(|| dependency.filter(|(reason, _)| *reason == Reason::DEPENDENCY_UNAVAILABLE))
         .or_else(|| stalled_recovery(view))
         .or_else(|| problem(view, DISK_SLOW, Reason::DISK_SLOW));
@@ -483,7 +485,6 @@ fn rollout_status(member_sets: &[&dyn MemberSet<'_>], step: &Step) -> Option<Rol
         return rolled_back_status(member_sets, view);
     }
     let plan = view.pool.rollout_plan.as_ref();
-    let plan = plan.filter(|plan| plan.spec.is_some());
     let recorded = plan.and_then(|plan| plan.progress(view.old_status));
     let progress = step.progress.as_ref().or(recorded);
     let both = plan.zip(progress);

@@ -6,6 +6,7 @@ use std::time::Duration;
 use quorate_wire::RestartBlocker;
 
 use super::adoption;
+use super::deleted_claims::deleted_claim;
 use super::member_set::{Disruption, MemberSet};
 use super::observed_members::Member;
 use super::process_state::ProcessState;
@@ -103,13 +104,17 @@ fn has_usable_certificates(view: &View<'_>, member: &Member<'_>) -> Result<(), R
     }
 }
 
-/// Checks that an unhealthy pod of an abandoned revision may be replaced. One that fails to start always may.
+/// Checks that an unhealthy pod of an abandoned revision may be replaced. One that fails to start always may,
+/// unless that would delete its volume.
 pub fn may_replace<'a>(
     member_set: &dyn MemberSet<'a>,
     member: &Member<'a>,
 ) -> Result<(), RefusalMessage> {
     if member.fails_to_start() {
-        return Ok(());
+        return match deleted_claim(member) {
+            Some(_) => member_set.keeps_data(member, Disruption::Restart),
+            None => Ok(()),
+        };
     }
     is_unblocked_for_revert(member_set, member)?;
     member_set.may_disrupt(member, Disruption::Restart)
