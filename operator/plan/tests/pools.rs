@@ -401,6 +401,24 @@ fn a_new_pod_gets_time_to_start_before_its_revision_is_abandoned() {
     assert_eq!(late.decide().member(), (0, 0));
 }
 
+/// A pod that waits for a node or a Secret shows no fault of its revision.
+#[test]
+fn pods_that_are_only_late_are_replaced_without_scaling_in() {
+    let mut late = running_herd(&[Starts, Starts, Starts])
+        .with_spec(herd(3, "2"))
+        .rolling_at(3);
+    for pod in late.observed.pods.values_mut() {
+        let made = NOW - Duration::from_secs(60);
+        pod.metadata.creation_timestamp = Some(Time(made));
+        let conditions = pod.status.as_mut().unwrap().conditions.as_mut();
+        conditions.unwrap()[0].last_transition_time = Some(Time(made));
+    }
+    assert_eq!(late.decide().member(), (3, 0));
+    let actions = late.desired().decide(&late.observed, NOW).actions;
+    let is_restart = |it: &&_| matches!(it, quorate_plan::Action::DeletePod { .. });
+    assert_eq!(actions.iter().filter(is_restart).count(), 3);
+}
+
 #[test]
 fn members_that_do_not_serve_do_not_wait_for_one_another() {
     let mut crash = running_herd(&[Crashes, Crashes, Crashes]).with_spec(herd(3, "2"));
@@ -437,6 +455,27 @@ fn running_duo() -> Scenario {
         "group": { "id": 1, "incarnation": "id-demo-duo-ctl-0", "asked": true, "formed": true },
     });
     situation
+}
+
+#[test]
+fn only_a_pool_that_the_rollout_changes_can_fail_it() {
+    for is_changed in [false, true] {
+        let mut duo = running_duo().led().with_spec(duo("2")).rolling_at(3);
+        duo.add("demo-duo-wrk-0", Crashes);
+        let workers = duo.observed.stateful_sets.get_mut("demo-duo-wrk").unwrap();
+        workers.status.as_mut().unwrap().update_revision = Some("1".into());
+        let template =
+            &workers.metadata.annotations.as_ref().unwrap()[quorate_plan::TEMPLATE_DIGEST];
+        let stable = if is_changed { "earlier" } else { template };
+        duo.resource["status"]["stableTemplates"] = json!([stable]);
+        duo.resource["status"]["stable"] = json!({ "image": "member:1" });
+        for _ in 0..2 {
+            duo.resource["status"] = duo.decide().0.status.json();
+        }
+        let progress = &duo.resource["status"]["rollout"]["progress"];
+        assert_eq!(progress["phase"], "Updating");
+        assert_eq!(progress["ails"].is_string(), is_changed);
+    }
 }
 
 #[test]

@@ -9,6 +9,8 @@ use super::availability::{is_starting, unresponsive_members};
 use super::canary::advance_canary;
 use super::claims;
 use super::data_risks::DataRisks;
+use super::deleted_claims;
+use super::first_revision;
 use super::gate::{before_all, before_scaling};
 use super::member_set::{Disruption, MemberSet, Outage};
 use super::observed_members::{Member, ObservedMembers};
@@ -19,7 +21,6 @@ use super::rollout;
 use super::step::{Reason, ReasonMessage, RefusalMessage, Step, refuse};
 use super::view::View;
 use super::volumes;
-use crate::planted::planted;
 use crate::{Action, Refusal};
 
 /// A pool of members without a group.
@@ -77,39 +78,9 @@ impl<'a> Independent<'a> {
         claims::update(&self.view, |_| BTreeMap::new())
     }
 
-    /// Recreates all pods if the first revision never served and was superseded. Pods below the partition return at the
-    /// StatefulSet's current revision, which must be one that works. The controller may take seconds to act, so this first
-    /// waits for members that are only starting or briefly down.
+    /// See [`first_revision::replace`].
     pub fn replace_failed_first_revision(&self) -> Step {
-        let view = &self.view;
-        let served = view.old_status.is_some_and(|old| old.stable.is_some());
-        let mut members = view.members.values();
-        let is_superseded = view.is_between_revisions() && !view.has_new_template;
-        let ran = |member: &Member<'_>| {
-            if planted!(RecreatesPodsThatServed) {
-                return self.is_up(member);
-            }
-            self.is_up(member) || member.has_served()
-        };
-        if served || !is_superseded || members.any(ran) {
-            return Step::default();
-        }
-        let mut pods = view.members.values().filter(|member| member.pod.is_some());
-        let is_late = |member: &Member<'_>| {
-            if planted!(RecreatesPodsThatServed) {
-                return true;
-            }
-            let age = member.age(view.now);
-            member.fails_to_start() || age.is_some_and(|age| age > rollout::START_TIMEOUT)
-        };
-        if view.lacks_pods() || !pods.all(is_late) {
-            let message = "waiting to see whether the first revision runs";
-            return Step::waits(Reason::FORMING, message);
-        }
-        let message = "recreating the pods, because their revision never ran and was superseded";
-        Step::waits(Reason::FORMING, message)
-            .replicas(view.pool.name.name, 0)
-            .partition(view.pool.name.name, 0)
+        first_revision::replace(&self.view)
     }
 
     /// Replaces stuck pods, and damaged members without volumes. A volume holds the only copy of its data, so only the
@@ -259,6 +230,10 @@ impl<'a> MemberSet<'a> for Independent<'a> {
         member: &Member<'a>,
         disruption: Disruption,
     ) -> Result<(), RefusalMessage> {
+        if disruption == Disruption::Restart {
+            // No member reports which of its data the others have.
+            deleted_claims::may_restart(&self.view, member, || false)?;
+        }
         self.risks.check(&self.view, member, disruption)
     }
 

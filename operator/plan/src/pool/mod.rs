@@ -19,6 +19,8 @@ mod conditions;
 pub(crate) mod data_reset;
 mod data_risks;
 mod decision;
+pub(crate) mod deleted_claims;
+mod first_revision;
 mod gate;
 mod independent;
 mod member_set;
