@@ -39,7 +39,7 @@ pub fn command(
     let status = &resource["status"];
     let progress = &status["rollout"]["progress"];
     let since = progress["since"].as_str();
-    let since = since.context("no canary rollout (spec.rollout) is in progress")?;
+    let since = since.context("no rollout is in progress")?;
     let phase = text(&progress["phase"]);
     let is_applicable = match verb {
         RolloutVerb::Promote => phase == "Paused",

@@ -126,7 +126,7 @@ fn edit<M: Members>(cluster: &mut Cluster, edit: Edit) {
         }
         (Edit::BrokenUpgrade, _) => {
             user.version = BROKEN.into();
-            user.relies_on_rollback = can_roll_back && user.policy != Policy::None;
+            user.relies_on_rollback = can_roll_back && user.policy != Policy::Never;
             "edit: broken version"
         }
         (Edit::FaultyUpgrade, _) if can_roll_back && user.policy.analyses() => {
@@ -179,6 +179,7 @@ fn recreate(members: &mut impl Members, cluster: &mut Cluster) {
         return;
     }
     cluster.record("deleted and recreated", "the resource");
+    cluster.secrets.delete_owned();
     cluster.create_resource();
     if cluster.user.adopts_claims {
         return cluster.api.annotate(ADOPT_CLAIMS, "true");

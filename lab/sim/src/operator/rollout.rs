@@ -35,9 +35,9 @@ impl RequestStats {
 /// The rollout policy that a simulated user configures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Policy {
-    /// No `spec.rollout`.
-    None,
-    /// A rolling update with automatic rollback if a member does not come up.
+    /// A rolling update that stops at a member that does not come up.
+    Never,
+    /// No `spec.rollout`: a rolling update with automatic rollback if a member does not come up.
     Automatic,
     /// A canary with analysis.
     Analysed,
@@ -47,7 +47,7 @@ pub(super) enum Policy {
 
 impl Policy {
     pub fn any(rng: &mut Rng) -> Self {
-        let all = [Self::None, Self::Automatic, Self::Analysed, Self::Paused];
+        let all = [Self::Never, Self::Automatic, Self::Analysed, Self::Paused];
         all[rng.usize(..all.len())]
     }
 
@@ -55,8 +55,8 @@ impl Policy {
     pub fn write_to(self, spec: &mut Value) {
         let step = json!({ "members": 1, "analyseSeconds": ANALYSE_SECONDS, "pause": self == Policy::Paused });
         match self {
-            Policy::None => {}
-            Policy::Automatic => spec["rollout"] = json!({ "rollback": "Automatic" }),
+            Policy::Never => spec["rollout"] = json!({ "rollback": "Never" }),
+            Policy::Automatic => {}
             Policy::Analysed | Policy::Paused => {
                 spec["rollout"] = json!({ "steps": [step, { "members": 2 }] });
             }

@@ -113,6 +113,15 @@ impl Secrets {
         }
     }
 
+    /// Deletes the Secrets that a deleted resource owned, as the garbage collector does.
+    pub fn delete_owned(&mut self) {
+        self.version += 1;
+        self.stored.retain(|_, it| {
+            let owners = it.secret.metadata.owner_references.as_ref();
+            owners.is_none_or(Vec::is_empty)
+        });
+    }
+
     /// Whether [`Self::issue`] would write nothing.
     pub fn is_issued(&self, certificate: &ManagedCertificate) -> bool {
         match certificate.cert_manager_certificate() {

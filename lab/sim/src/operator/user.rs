@@ -80,7 +80,7 @@ impl User {
             good: FIRST_VERSION.into(),
             releases: 1,
             paused: false,
-            policy: Policy::None,
+            policy: Policy::Never,
             storage: None,
             relies_on_rollback: false,
             next_edit: 0,

@@ -12,7 +12,7 @@ pub const STEPS_ASCEND: Rule = (
     "rollout.steps must go up: each step must update at least as many members as the previous one",
 );
 
-/// Rollout strategy. Without it, members are updated one at a time, and the rollout stops at a member that does not become ready.
+/// Rollout strategy. By default, members are updated one at a time, and a revision that does not become ready is rolled back.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[schemars(transform = rules)]
@@ -73,7 +73,7 @@ pub struct Rollout {
     /// How many members run it and have become Ready and caught up.
     #[serde(default)]
     pub updated: i32,
-    /// Canary progress, if `spec.rollout` is set.
+    /// The phase and the canary step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress: Option<Progress>,
 }

@@ -47,13 +47,18 @@ pub(crate) fn advance_canary(member_sets: &[&dyn MemberSet<'_>]) -> Step {
 
 /// Rolls back an unhealthy canary even while another phase is busy. A repair may be waiting for the quorum that it breaks.
 pub(super) fn roll_back_unhealthy(member_sets: &[&dyn MemberSet<'_>]) -> Step {
-    let recorded = CanaryProgress::of(member_sets)
-        .and_then(|canary| Some((canary.plan.progress(canary.view.old_status)?, canary)));
-    match recorded {
-        Some((old, canary)) => match canary.check_health(old) {
+    let Some(canary) = CanaryProgress::of(member_sets) else {
+        return Step::default();
+    };
+    match canary.plan.progress(canary.view.old_status) {
+        Some(old) => match canary.check_health(old) {
             ControlFlow::Continue(seen) => canary.record_if_changed(old, &seen),
             ControlFlow::Break(rolled_back) => rolled_back,
         },
+        // A member may be updated already, although the write that recorded the start was lost.
+        None if canary.plan.spec.steps.is_empty() && canary.is_between_revisions() => {
+            canary.begin()
+        }
         None => Step::default(),
     }
 }
@@ -114,6 +119,10 @@ impl<'p, 'a> CanaryProgress<'p, 'a> {
             unhealthy_since: None,
             baseline: Vec::new(),
         };
+        // Without steps nothing limits the updated members, so the first restart need not wait.
+        if self.plan.spec.steps.is_empty() {
+            return Step::with_progress(initial);
+        }
         Step::with_progress(initial).and(Step::waits(
             Reason::UPGRADING,
             "starting the rollout of the new revision",
@@ -132,10 +141,13 @@ impl<'p, 'a> CanaryProgress<'p, 'a> {
                 (_, Some(_)) if self.is_emergency_revert() => self.next_step(&seen),
                 (RolloutPhase::Updating, Some(step)) => self.update(&seen, step),
                 (RolloutPhase::Analysing, Some(step)) => self.analyse(&seen, step),
-                (RolloutPhase::Paused, step) => self.pause(&seen, step),
+                (RolloutPhase::Paused, Some(step)) => self.pause(&seen, step),
                 // No steps remain, or they were removed from the spec. Update the remaining members.
                 (RolloutPhase::Updating, None) => Step::default(),
-                (RolloutPhase::Analysing | RolloutPhase::RolledBack, _) => self.next_step(&seen),
+                (RolloutPhase::Analysing | RolloutPhase::Paused, None) => Step::with_progress(
+                    self.transition(&seen, RolloutPhase::Updating, String::new()),
+                ),
+                (RolloutPhase::RolledBack, _) => self.next_step(&seen),
             })
     }
 
@@ -334,11 +346,11 @@ impl<'p, 'a> CanaryProgress<'p, 'a> {
         }
     }
 
-    fn pause(&self, old: &Progress, step: Option<&RolloutStep>) -> Step {
+    fn pause(&self, old: &Progress, step: &RolloutStep) -> Step {
         if self.plan.was_requested(RolloutVerb::Promote, old) {
             return self.next_step(old);
         }
-        let is_analysed = step.is_some_and(|step| step.analyse_seconds.is_some());
+        let is_analysed = step.analyse_seconds.is_some();
         if is_analysed && self.plan.was_requested(RolloutVerb::Retry, old) {
             return self.enter_analysis(old, self.is_led_by_canary());
         }
@@ -430,8 +442,7 @@ impl<'p, 'a> CanaryProgress<'p, 'a> {
     }
 
     fn rollback_policy(&self) -> Rollback {
-        let spec = self.plan.spec.as_ref();
-        spec.map(|spec| spec.rollback).unwrap_or_default()
+        self.plan.spec.rollback
     }
 
     fn can_roll_back(&self) -> bool {

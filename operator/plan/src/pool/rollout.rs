@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use super::first_revision;
 use super::member_set::{Disruption, MemberSet};
 use super::observed_members::Member;
 use super::predicates::may_restart;
@@ -27,6 +28,10 @@ pub fn is_needed(view: &View<'_>) -> bool {
 
 /// Raises the partition to revoke an unused restart permission, so that no member restarts while another phase is busy.
 pub fn revoke_restart(view: &View<'_>) -> Step {
+    // No member serves, and a pod that is being replaced would return at the abandoned revision.
+    if view.partition() == 0 && first_revision::is_abandoned(view) {
+        return Step::default();
+    }
     let granted = highest_outdated(view).filter(|ordinal| *ordinal >= view.partition());
     match granted.filter(|_| !view.has_new_template) {
         Some(ordinal) => Step::default().partition(view.pool.name.name, ordinal + 1),
@@ -63,6 +68,7 @@ pub fn roll_with(member_set: &dyn MemberSet<'_>, before_restart: &dyn Fn(i32) ->
         );
     }
     match highest_outdated(view) {
+        Some(_) if view.pool.is_held => revoke_restart(view),
         Some(ordinal) if updated(view, ordinal) >= max_updated(view) => hold(member_set, ordinal),
         Some(ordinal) => upgrade(member_set, ordinal, before_restart),
         None => settle(member_set),
@@ -74,7 +80,8 @@ pub fn is_limited(view: &View<'_>) -> bool {
     max_updated(view) < i32::MAX
 }
 
-/// How many members may run the new revision now. Zero until the rollout is recorded in status.
+/// How many members may run the new revision now. With canary steps, zero until the rollout is
+/// recorded in status.
 fn max_updated(view: &View<'_>) -> i32 {
     let Some(plan) = view.rollout_plan().filter(|_| view.is_between_revisions()) else {
         return i32::MAX;
@@ -83,6 +90,7 @@ fn max_updated(view: &View<'_>) -> i32 {
         Some(progress) => plan
             .step(progress)
             .map_or(i32::MAX, |step| step.members - view.earlier_members),
+        None if plan.spec.steps.is_empty() => i32::MAX,
         None => 0,
     }
 }
@@ -119,6 +127,11 @@ fn hold(member_set: &dyn MemberSet<'_>, ordinal: i32) -> Step {
 /// Describes the first updated member that did not become healthy in time, or restarts repeatedly.
 pub fn unhealthy_canary(member_set: &dyn MemberSet<'_>) -> Option<String> {
     let view = member_set.view();
+    let mut stable = view.old_status.iter().flat_map(|old| &old.stable_templates);
+    // The rollout changes only other pools, so a fault here is no reason to roll it back.
+    if !view.is_between_revisions() && stable.any(|it| Some(it.as_str()) == view.template()) {
+        return None;
+    }
     view.members.values().rev().find_map(|member| {
         let why = match member.restarts() {
             _ if is_late(member_set, member) => failure_reason(member_set, member),

@@ -5,10 +5,11 @@
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use quorate_api::{Progress, Release, RolloutPhase, RolloutSpec, RolloutStep, Status};
+use quorate_api::{Progress, RolloutPhase, RolloutSpec, RolloutStep, Status};
 use serde_json::Value;
 use strum::{EnumString, IntoStaticStr};
 
+use super::Pool;
 use crate::planted::planted;
 use crate::slo::Objective;
 
@@ -44,7 +45,7 @@ pub fn is_analysed(resource: &Value) -> bool {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct RolloutPlan {
     /// `spec.rollout`.
-    pub spec: Option<RolloutSpec>,
+    pub spec: RolloutSpec,
     /// The SLOs of every request class.
     pub objectives: Vec<Objective>,
     /// The template digest that identifies the specified revision.
@@ -56,25 +57,20 @@ pub(crate) struct RolloutPlan {
 }
 
 impl RolloutPlan {
-    /// The plan for this release, or `None` if neither spec nor status has a rollout. `requested` computes the template digest
-    /// and the objectives.
+    /// The plan for the release of `pool`. `template` is the digest of all pools.
     pub fn of(
-        spec: Option<&RolloutSpec>,
-        release: &Release,
-        requested: impl FnOnce() -> (String, Vec<Objective>),
+        pool: &Pool,
+        template: String,
+        objectives: Vec<Objective>,
         meta: &ObjectMeta,
         status: Option<&Status>,
-    ) -> Option<Self> {
+    ) -> Self {
         let rollout = status.and_then(|status| status.rollout.as_ref());
         let progress = rollout.and_then(|rollout| rollout.progress.as_ref());
-        if spec.is_none() && progress.is_none() {
-            return None;
-        }
-        let (template, objectives) = requested();
         let annotations = meta.annotations.as_ref();
         let command = annotations.and_then(|annotations| annotations.get(ROLLOUT));
         let mut plan = RolloutPlan {
-            spec: spec.cloned(),
+            spec: pool.rollout.clone(),
             objectives,
             template,
             generation: meta.generation,
@@ -85,14 +81,14 @@ impl RolloutPlan {
         plan.is_rolled_back = rolled_back.is_some_and(|progress| {
             // Another operator version may build other templates from the same spec.
             let same_spec = progress.generation == meta.generation
-                && rollout.is_some_and(|rollout| rollout.target == *release);
+                && rollout.is_some_and(|rollout| rollout.target == pool.release);
             let is_same = progress.template == plan.template || same_spec;
             is_same && !plan.was_requested(RolloutVerb::Retry, progress)
         });
         if planted!(ForgetsRollback) {
             plan.is_rolled_back = false;
         }
-        Some(plan)
+        plan
     }
 
     /// The recorded progress of the specified revision. `None` if its rollout has not begun.
@@ -114,8 +110,7 @@ impl RolloutPlan {
 
     /// The current step. `None` after the last one.
     pub fn step(&self, progress: &Progress) -> Option<&RolloutStep> {
-        let steps = &self.spec.as_ref()?.steps;
-        steps.get(usize::try_from(progress.step).ok()?)
+        self.spec.steps.get(usize::try_from(progress.step).ok()?)
     }
 }
 

@@ -297,7 +297,7 @@ fn an_inconclusive_analysis_awaits_approval() {
 
 #[test]
 fn a_canary_that_fails_to_start_is_rolled_back() {
-    let mut broken = upgraded(r#"{ "rollout": {} }"#);
+    let mut broken = upgraded("{}");
     broken.crash_loop(2);
     broken.write_status();
     assert!(broken.progress()["ails"].is_string());
