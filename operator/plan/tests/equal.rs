@@ -139,11 +139,7 @@ fn two_specs_that_mean_the_same_make_the_same_objects() {
     for kind in all() {
         let crd = serde_json::to_value(kind.crd()).unwrap();
         let schema = &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"];
-        let mut whole = apply_defaults(schema, &json!({}));
-        // In the other kinds, an empty list turns the host check on.
-        if !["RaftCluster", "Cache", "CommitLog"].contains(&&*kind.names().kind) {
-            whole["allowedHosts"] = json!([]);
-        }
+        let whole = apply_defaults(schema, &json!({}));
         assert!(whole.as_object().is_some_and(|fields| !fields.is_empty()));
         for seed in 0..ROUNDS {
             let mut rng = Rng::with_seed(seed);

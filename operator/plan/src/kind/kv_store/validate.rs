@@ -40,8 +40,6 @@ pub fn validate(resource: &KvStore, env: &Env) -> Result<ValidKvStore, Vec<Inval
     let mut errors = ValidationErrors::from(RULES.validate(resource));
     let storage = Some(&spec.storage);
     let mut common = CommonSpec::checked(NAMES, resource, spec.common(), storage, env, &mut errors);
-    // The host check is always on.
-    common.allowed_hosts.get_or_insert_default();
     common.backup = BackupPlan::checked(
         spec.backup.as_ref(),
         spec.restore_from.as_ref(),

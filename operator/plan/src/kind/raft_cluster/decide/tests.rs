@@ -9,6 +9,7 @@ mod budgets;
 mod canary;
 mod colocation;
 mod conditions;
+mod deleted_claims;
 mod scenario;
 mod spread;
 mod volumes;
