@@ -30,7 +30,7 @@ fn every_command_works_locally() -> Result<()> {
     let cache = json!({ "mode": "Cluster", "shards": 3, "replicas": 0, "memory": "64Mi" });
     let job_queue = json!({
         "replicas": 1, "tenants": [{ "name": "default" }, { "name": "team" }],
-        "workerPools": [{ "name": "worker", "minReplicas": 1, "capacity": { "cpu": "1" } }],
+        "workerPools": [{ "name": "worker", "shared": true, "minReplicas": 1, "capacity": { "cpu": "1" } }],
     });
     std::thread::scope(|scope| {
         let threads = [
