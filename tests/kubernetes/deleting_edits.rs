@@ -1,5 +1,5 @@
-//! Kubernetes test: the operator holds an edit that would delete data only through a default. The
-//! API server fills defaults in, so this depends on what it records of each kind of apply.
+//! Kubernetes test: the operator holds an edit that would delete data only through a default,
+//! whichever way it reaches the API server.
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
@@ -13,19 +13,22 @@ const DEFAULT_RETENTION_MS: u64 = 3_600_000;
 
 pub fn check(cluster: &Cluster) -> Result<()> {
     let cluster = cluster.create_namespace(NAMESPACE)?;
-    check_apply(&cluster, "client", "--server-side=false")?;
-    check_apply(&cluster, "server", "--server-side=true")
+    check_apply(&cluster, "client", &["apply", "--server-side=false"])?;
+    check_apply(&cluster, "server", &["apply", "--server-side=true"])?;
+    // Helm 3 and `kubectl edit` also own the defaults that they cause.
+    check_apply(&cluster, "replace", &["replace"])
 }
 
-fn check_apply(cluster: &Cluster, name: &'static str, flag: &str) -> Result<()> {
+fn check_apply(cluster: &Cluster, name: &'static str, command: &[&str]) -> Result<()> {
     let file = tempfile::NamedTempFile::new()?;
-    let apply = |spec: Value| {
+    let write = |command: &[&str], spec: Value| {
         let manifest = json!({
             "apiVersion": "quorate.dev/v1alpha1", "kind": "RaftCluster", "metadata": { "name": name }, "spec": spec,
         });
         std::fs::write(&file, manifest.to_string())?;
-        cluster.kubectl(&["apply", flag, "-f", &file.path().to_string_lossy()])
+        cluster.kubectl(&[command, &["-f", &file.path().to_string_lossy()]].concat())
     };
+    let apply = |spec| write(command, spec);
     let resource = Resource {
         cluster: cluster.clone(),
         kind: "raftcluster",
@@ -46,12 +49,20 @@ fn check_apply(cluster: &Cluster, name: &'static str, flag: &str) -> Result<()> 
         })
     };
     let longer = 24 * DEFAULT_RETENTION_MS;
-    apply(json!({ "members": 1, "history": { "retentionMs": longer } }))?;
+    let create = if command == ["replace"] {
+        &["create"]
+    } else {
+        command
+    };
+    write(
+        create,
+        json!({ "members": 1, "history": { "retentionMs": longer } }),
+    )?;
     resource.wait_ready()?;
 
-    apply(json!({ "members": 1 }))?;
+    apply(json!({ "members": 1, "history": {} }))?;
     let fixture = RaftFixture::new(cluster.clone(), name);
-    fixture.wait_degraded("InvalidSpec", "spec.history.retentionMs: is omitted")?;
+    fixture.wait_degraded("ConsentRequired", "spec.history.retentionMs: is omitted")?;
     expect_applied(longer)?;
 
     apply(json!({ "members": 1, "history": { "retentionMs": DEFAULT_RETENTION_MS } }))?;

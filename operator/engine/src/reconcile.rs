@@ -4,7 +4,9 @@
 use std::time::Duration;
 
 use quorate_api::UNOBSERVED_GENERATION;
-use quorate_plan::{AnyDesired, AnyKind, AnyStatus, Decision, Event, Reason, Refused, Rejected};
+use quorate_plan::{
+    AnyDesired, AnyKind, AnyStatus, Decision, Env, Event, Reason, Refused, Rejected,
+};
 use serde_json::{Value, json};
 
 use crate::executor::{Executor, attempt};
@@ -82,7 +84,7 @@ async fn run<H: Host>(
     let Some(mut seen) = observe(executor, kind, key).await? else {
         return Ok(ReconcileOutcome::Gone);
     };
-    let desired = match kind.validate(&seen.resource, &executor.host.env()) {
+    let desired = match validate(kind, &seen.resource, &executor.host.env()) {
         Ok(desired) => desired,
         Err(rejected) => return reject(executor, kind, &seen, rejected).await,
     };
@@ -203,6 +205,19 @@ async fn run<H: Host>(
         chaos_refused_by: status.common().chaos_refused_by.take(),
         failure,
     })
+}
+
+/// The state to reconcile. That of a held resource is the one that its members run.
+fn validate(
+    kind: &dyn AnyKind,
+    resource: &Value,
+    env: &Env,
+) -> Result<Box<dyn AnyDesired>, Rejected> {
+    kind.validate(resource, env)
+        .or_else(|rejected| match &rejected {
+            Rejected::Invalid(errors) => kind.hold(resource, errors, env).ok_or(rejected),
+            Rejected::Schema(_) => Err(rejected),
+        })
 }
 
 /// The host's observation, with what the operator remembers of earlier reconciles.

@@ -4,6 +4,7 @@ mod lines;
 mod sql;
 
 use quorate_dry_run::DryRunResult;
+use quorate_plan::with_defaults;
 use serde_json::Value;
 
 use self::lines::{Lines, keys};
@@ -22,16 +23,22 @@ impl Difference {
     /// Compares two versions of an object.
     #[must_use]
     pub fn between(resource: &ResourceType, before: &Value, after: &Value) -> Self {
+        let complete = [before, after].map(with_defaults);
+        // Stating a default changes no value, but it is an edit.
+        let [old, new] = match &complete {
+            [old, new] if old["spec"] != new["spec"] => [old, new],
+            _ => [before, after],
+        };
         let mut lines = Lines {
             hides_values: resource.kind == "Secret",
             lines: Vec::new(),
         };
-        let mut names = keys(before, after);
+        let mut names = keys(old, new);
         names.retain(|name| !["apiVersion", "kind", "metadata", "status"].contains(&name.as_str()));
         for name in names {
             // Paths omit the `spec.` prefix.
             let path = if name == "spec" { "" } else { name };
-            lines.compare(path, &before[name], &after[name]);
+            lines.compare(path, &old[name], &new[name]);
         }
         for part in ["labels", "annotations"] {
             let (before, after) = (&before["metadata"][part], &after["metadata"][part]);
@@ -41,14 +48,12 @@ impl Difference {
             fields: lines.lines,
             warnings: Vec::new(),
         };
-        difference.warn_on_scale_in(resource, before, after);
-        let deletions = resource
+        difference.warn_on_scale_in(resource, old, new);
+        let impacts = resource
             .custom
             .iter()
-            .flat_map(|it| it.deletions(before, after));
-        difference
-            .warnings
-            .extend(deletions.map(|it| it.to_string()));
+            .flat_map(|it| it.impacts(before, after));
+        difference.warnings.extend(impacts.map(|it| it.to_string()));
         difference
     }
 

@@ -13,7 +13,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::schemars::JsonSchema;
 use k8s_openapi::schemars::generate::SchemaSettings;
 use quorate_api::quantity;
-use quorate_plan::{AnyKind, ConditionalDefault, conditional_defaults};
+use quorate_plan::AnyKind;
 use serde_json::{Value, json};
 
 /// The longest name of a Kubernetes object.
@@ -24,13 +24,7 @@ const MAX_QUOTED_CHARS: usize = 40;
 /// Validates documents. It builds the schema of each kind once.
 #[derive(Debug, Default)]
 pub struct Schemas {
-    by_kind: BTreeMap<String, Schema>,
-}
-
-#[derive(Debug)]
-struct Schema {
-    root: Value,
-    defaults: Vec<ConditionalDefault>,
+    by_kind: BTreeMap<String, Value>,
 }
 
 impl Schemas {
@@ -53,7 +47,7 @@ impl Schemas {
             check("metadata", metadata_schema(), metadata, &mut errors);
             return errors;
         };
-        check("", &schema.root, document, &mut errors);
+        check("", schema, document, &mut errors);
         let has_name = !metadata["name"].is_null() && metadata["name"] != "";
         if !has_name && (metadata.is_object() || metadata.is_null()) {
             errors.push("metadata.name: is missing; give the resource a name".to_owned());
@@ -61,37 +55,21 @@ impl Schemas {
         errors
     }
 
-    /// A warning for each field that the document omits and whose default changes because it states the enclosing block,
-    /// and the warnings of its kind.
-    pub fn warnings(&mut self, document: &Value) -> Vec<String> {
-        let is_stated = |path: &str| !path.split('.').fold(document, |at, key| &at[key]).is_null();
-        let text = |value: &Value| value.as_str().map_or(value.to_string(), str::to_owned);
+    /// The warnings of the document's kind.
+    pub fn warnings(document: &Value) -> Vec<String> {
         let resource_type = crate::resources::resource_types().of_object(document);
         let kind = resource_type.and_then(|it| it.custom);
-        let defaults = self.of(document).into_iter().flat_map(|it| &it.defaults);
-        defaults
-            .filter(|it| is_stated(&it.block) && !is_stated(&it.field))
-            .map(|it| {
-                format!(
-                    "{} defaults to {} instead of {} for a new resource because {} is set, and an existing one keeps its value; state it explicitly",
-                    it.field,
-                    text(&it.block_stated),
-                    text(&it.block_omitted),
-                    it.block
-                )
-            })
-            .chain(kind.into_iter().flat_map(|kind| kind.warnings(document)))
-            .collect()
+        kind.map_or_else(Vec::new, |kind| kind.warnings(document))
     }
 
-    fn of(&mut self, document: &Value) -> Option<&Schema> {
+    fn of(&mut self, document: &Value) -> Option<&Value> {
         let (version, kind) = (document["apiVersion"].as_str()?, document["kind"].as_str()?);
         let key = format!("{version} {kind}");
         if !self.by_kind.contains_key(&key) {
-            let (mut root, defaults) = match (version, kind) {
-                ("v1", "ConfigMap") => (schema_for::<ConfigMap>(), Vec::new()),
-                ("v1", "Namespace") => (schema_for::<Namespace>(), Vec::new()),
-                ("v1", "Secret") => (schema_for::<Secret>(), Vec::new()),
+            let mut root = match (version, kind) {
+                ("v1", "ConfigMap") => schema_for::<ConfigMap>(),
+                ("v1", "Namespace") => schema_for::<Namespace>(),
+                ("v1", "Secret") => schema_for::<Secret>(),
                 _ => custom(
                     crate::resources::resource_types()
                         .of_object(document)?
@@ -103,17 +81,17 @@ impl Schemas {
                 fields[ignored] = json!({});
             }
             fields["metadata"] = metadata_schema().clone();
-            self.by_kind.insert(key.clone(), Schema { root, defaults });
+            self.by_kind.insert(key.clone(), root);
         }
         self.by_kind.get(&key)
     }
 }
 
-fn custom(kind: &dyn AnyKind) -> (Value, Vec<ConditionalDefault>) {
+fn custom(kind: &dyn AnyKind) -> Value {
     let crd = kind.crd();
     let stored = crd.spec.versions.iter().find(|version| version.storage);
     let schema = stored.and_then(|version| version.schema.as_ref()?.open_api_v3_schema.as_ref());
-    (json!(schema), conditional_defaults(&crd))
+    json!(schema)
 }
 
 fn schema_for<T: JsonSchema>() -> Value {

@@ -81,7 +81,9 @@ pub fn running(resource: &Value) -> Value {
 pub(crate) fn running_spec(resource: &Value) -> Value {
     let status = &resource["status"];
     let mut conditions = status["conditions"].as_array().into_iter().flatten();
-    let is_rolled_back = conditions.any(|it| it["reason"] == Reason::ROLLED_BACK.name());
+    let is_rolled_back = conditions.any(|it| it["reason"] == Reason::ROLLED_BACK.name())
+        // The conditions of a held or invalid resource have that reason instead.
+        || status["rollout"]["progress"]["phase"] == "RolledBack";
     let stable = status["stableSpec"].as_str().filter(|_| is_rolled_back);
     stable
         .and_then(|spec| crate::recorded_spec::parse(resource, spec))
@@ -108,14 +110,16 @@ pub(crate) fn last_applied<R: DeserializeOwned>(resource: &Value) -> Option<R> {
     serde::Deserialize::deserialize(&resource).ok()
 }
 
-/// Whether the status says that the current spec is invalid.
+/// Whether the status says that the current spec is invalid or held.
 pub(crate) fn is_reported_invalid(resource: &Value) -> bool {
     let mut conditions = resource["status"]["conditions"]
         .as_array()
         .into_iter()
         .flatten();
     conditions.any(|it| {
-        it["reason"] == Reason::INVALID_SPEC.name()
+        [Reason::INVALID_SPEC, Reason::CONSENT_REQUIRED]
+            .iter()
+            .any(|reason| it["reason"] == reason.name())
             && it["observedGeneration"] == resource["metadata"]["generation"]
     })
 }

@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     CustomResourceDefinitionVersion, JSONSchemaProps, JSONSchemaPropsOrArray,
 };
-use quorate_plan::{AnyKind, ConditionalDefault, conditional_defaults, forbidden_overrides};
+use quorate_plan::{AnyKind, forbidden_overrides};
 
 const COMMON_PAGE: &str = "common-fields.md";
 /// An entry moves to the common page once it is identical in this many kinds.
@@ -167,10 +167,9 @@ fn reference(kind: &dyn AnyKind) -> Result<Reference> {
         crd.spec.group, version.name, names.plural
     )?;
     columns(&mut page, version)?;
-    let conditional = conditional_defaults(&crd);
     let part = |name: &str| {
         let part = schema.properties.as_ref().and_then(|it| it.get(name));
-        part.map(|part| fields(name, part, &conditional))
+        part.map(|part| fields(name, part))
             .with_context(|| format!("the CRD has no {name}"))
     };
     let (mut always, mut changes) = (Vec::new(), Vec::new());
@@ -207,7 +206,7 @@ fn columns(page: &mut String, version: &CustomResourceDefinitionVersion) -> Resu
 }
 
 /// An entry per property: its row, then those of its children.
-fn fields(path: &str, schema: &JSONSchemaProps, conditional: &[ConditionalDefault]) -> Vec<Entry> {
+fn fields(path: &str, schema: &JSONSchemaProps) -> Vec<Entry> {
     let mut entries = Vec::new();
     let mut properties: Vec<_> = schema.properties.iter().flatten().collect();
     properties.sort_by_key(|(name, _)| *name);
@@ -219,15 +218,10 @@ fn fields(path: &str, schema: &JSONSchemaProps, conditional: &[ConditionalDefaul
             .flatten()
             .any(|required| required == name);
         let children = property.properties.is_some();
-        let two_defaults = conditional.iter().find(|it| it.field == path);
-        let default = match (two_defaults, &property.default) {
-            (Some(it), _) => format!(
-                "`{}` without `{}`, `{}` with it",
-                it.block_omitted, it.block, it.block_stated
-            ),
+        let default = match &property.default {
             // An object's default is shown on its fields.
-            (None, Some(default)) if !children => format!("`{}`", default.0),
-            (None, None) if required => "required".into(),
+            Some(default) if !children => format!("`{}`", default.0),
+            None if required => "required".into(),
             _ => String::new(),
         };
         let mut markdown = format!(
@@ -235,9 +229,9 @@ fn fields(path: &str, schema: &JSONSchemaProps, conditional: &[ConditionalDefaul
             type_of(property),
             describe(property)
         );
-        let mut nested = fields(&path, property, conditional);
+        let mut nested = fields(&path, property);
         if let Some(JSONSchemaPropsOrArray::Schema(item)) = &property.items {
-            nested.extend(fields(&format!("{path}[]"), item, conditional));
+            nested.extend(fields(&format!("{path}[]"), item));
         }
         markdown.extend(nested.into_iter().map(|entry| entry.markdown));
         entries.push(Entry {

@@ -6,23 +6,23 @@ use k8s_openapi::api::admissionregistration::v1::{
     ValidatingAdmissionPolicyBinding, ValidatingAdmissionPolicyBindingSpec,
     ValidatingAdmissionPolicySpec, Validation,
 };
-use quorate_plan::{AnyKind, Registry};
-use serde_json::Value;
+use quorate_plan::Registry;
 
 use super::metadata::cluster_scoped;
 
 /// Its value is the resource's own name, so that a copied file confirms nothing.
 const CONFIRMATION: &str = "quorate.dev/confirm-deletion";
 const POLICY: &str = "quorate-confirm-deletion";
+/// A resource that has turned persistence off keeps no data on its volumes.
+const DELETES_DATA: &str = "oldObject.spec.?storage.retention.whenDeleted.orValue('Retain') == 'Delete' && \
+                            oldObject.spec.?persistence.enabled.orValue(true)";
 
 /// The policy that checks each deletion.
-pub(super) fn policy(kinds: Registry) -> serde_json::Result<ValidatingAdmissionPolicy> {
-    let mut resources = Vec::new();
-    for kind in kinds {
-        if holds_data(*kind)? {
-            resources.push(kind.names().plural.clone());
-        }
-    }
+pub(super) fn policy(kinds: Registry) -> ValidatingAdmissionPolicy {
+    let with_volumes = kinds.iter().filter(|kind| kind.has_members());
+    let resources = with_volumes
+        .map(|kind| kind.names().plural.clone())
+        .collect();
     let only = |what: &str| Some(vec![what.to_owned()]);
     // Namespace deletion is exempt: it deletes all volumes anyway, and would otherwise hang forever.
     let confirmed = format!(
@@ -34,7 +34,7 @@ pub(super) fn policy(kinds: Registry) -> serde_json::Result<ValidatingAdmissionP
          kubectl annotate --overwrite ' + request.resource.resource + ' ' + oldObject.metadata.name + ' -n ' + request.namespace + \
          ' {CONFIRMATION}=' + oldObject.metadata.name"
     );
-    Ok(ValidatingAdmissionPolicy {
+    ValidatingAdmissionPolicy {
         metadata: cluster_scoped(POLICY),
         spec: Some(ValidatingAdmissionPolicySpec {
             failure_policy: Some("Fail".to_owned()),
@@ -50,9 +50,7 @@ pub(super) fn policy(kinds: Registry) -> serde_json::Result<ValidatingAdmissionP
             }),
             match_conditions: Some(vec![MatchCondition {
                 name: "its-volumes-go-with-it".to_owned(),
-                expression:
-                    "oldObject.spec.?storage.retention.whenDeleted.orValue('Retain') == 'Delete'"
-                        .to_owned(),
+                expression: DELETES_DATA.to_owned(),
             }]),
             validations: Some(vec![Validation {
                 expression: confirmed,
@@ -63,7 +61,7 @@ pub(super) fn policy(kinds: Registry) -> serde_json::Result<ValidatingAdmissionP
             ..ValidatingAdmissionPolicySpec::default()
         }),
         status: None,
-    })
+    }
 }
 
 /// Binds the policy in all namespaces.
@@ -78,32 +76,22 @@ pub(super) fn binding() -> ValidatingAdmissionPolicyBinding {
     }
 }
 
-/// Whether the kind's volumes hold data worth protecting. Kinds with disposable volumes delete them by default.
-fn holds_data(kind: &dyn AnyKind) -> serde_json::Result<bool> {
-    let definition = serde_json::to_value(kind.crd())?;
-    let kept = definition.pointer(
-        "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/storage/default/retention/whenDeleted",
-    );
-    Ok(kept.and_then(Value::as_str) == Some("Retain"))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn a_raft_cluster_holds_data_and_a_cache_does_not() {
-        let policy = policy(quorate_plan::kinds()).unwrap();
+    fn every_kind_with_volumes_needs_confirmation() {
+        let policy = policy(quorate_plan::kinds());
         let constraints = policy.spec.unwrap().match_constraints.unwrap();
-        let matched_resources = constraints.resource_rules.unwrap().remove(0).resources;
-        let matched_resources = matched_resources.unwrap();
-        assert!(
-            matched_resources.contains(&"raftclusters".to_owned()),
-            "{matched_resources:?}"
-        );
-        assert!(
-            !matched_resources.contains(&"caches".to_owned()),
-            "{matched_resources:?}"
-        );
+        let resources = constraints.resource_rules.unwrap().remove(0).resources;
+        let resources = resources.unwrap();
+        for (plural, is_matched) in [("raftclusters", true), ("caches", true), ("webapps", false)] {
+            assert_eq!(
+                resources.contains(&plural.to_owned()),
+                is_matched,
+                "{plural}"
+            );
+        }
     }
 }

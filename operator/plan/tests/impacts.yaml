@@ -1,11 +1,11 @@
-# The cases of deletions.rs.
+# The cases of impacts.rs.
 
 # --- fields that several kinds have
 - kind: KvStore
   old: { backup: { keep: 30, volume: { claimName: b } } }
   new: { backup: { volume: { claimName: b } } }
   warns: ["spec.backup.keep 30 -> 7: the oldest backups"]
-  refused: Set it to 30 to keep the data, or to 7 to accept that
+  refused: "Add `backup: {keep: 30}` to the spec to keep today's behaviour, or `backup: {keep: 7}` to accept that"
 - kind: KvStore
   old: { backup: { keep: 30, volume: { claimName: b } } }
   new: { backup: { keep: 7, volume: { claimName: b } } }
@@ -16,51 +16,99 @@
   old: { replicas: 5 }
   new: { storage: { retention: { whenDeleted: Delete, whenScaled: Delete } } }
   warns: [spec.storage.retention.whenDeleted Retain -> Delete, spec.storage.retention.whenScaled Retain -> Delete]
-- kind: Cache
-  old: { storage: { size: 1Gi, retention: { whenDeleted: Retain, whenScaled: Delete } } }
+
+- kind: KvStore
+  old: { auth: { anonymous: true }, tls: { clients: Plaintext } }
   new: {}
-  warns: [spec.storage.retention.whenDeleted Retain -> Delete]
-  refused: Set it to Retain
+  warns: ["spec.auth {anonymous: true} -> {}", "spec.tls {clients: Plaintext} -> {}"]
+  refused: "Add `auth: {anonymous: true}` to the spec to keep today's behaviour, or `auth: {}` to accept that"
+- { kind: KvStore, old: { auth: { anonymous: true }, tls: { clients: Plaintext } }, new: { auth: {}, tls: {} } }
+- { kind: KvStore, old: { auth: { secretName: own } }, new: {}, warns: [spec.auth], refused: "Add `auth: {secretName: own}`" }
+- { kind: KvStore, old: { tls: { secretName: own } }, new: {}, warns: [spec.tls], refused: "Add `tls: {secretName: own}`" }
+- { kind: KvStore, old: { auth: { secretName: a-kvs-auth }, tls: { issuer: Operator } }, new: {} }
+- kind: CommitLog
+  old: { auth: { usersSecretName: own, superUsers: ["User:root"] } }
+  new: {}
+  warns: [spec.auth]
+  refused: 'superUsers: ["User:root"]'
+- kind: KvStore
+  old: { networkPolicy: { clients: [], egress: [] } }
+  new: { networkPolicy: {} }
+  warns: ["spec.networkPolicy.clients [] -> ", "spec.networkPolicy.egress [] -> [{}]"]
+  refused: "Add `networkPolicy: {clients: []}`"
+- { kind: KvStore, old: { networkPolicy: { clients: [] } }, new: { networkPolicy: { enabled: false } } }
+- { kind: KvStore, old: { networkPolicy: { clients: [{ namespaceSelector: {} }, { ipBlock: { cidr: 0.0.0.0/0 } }], egress: [{}] } }, new: {} }
+- kind: CommitLog
+  old: { users: [{ name: a, acls: [{ resource: Topic, name: t, operations: [Read], deny: true }] }] }
+  new: {}
+  warns: [spec.users]
+  refused: "`users: []`"
+- { kind: CommitLog, old: { users: [{ name: a, acls: [{ resource: Topic, name: t, operations: [Read] }] }] }, new: {} }
+- kind: Cache
+  old: { auth: { anonymous: true }, acl: { secretName: users } }
+  new: { auth: { anonymous: true } }
+  warns: [spec.acl]
+  refused: full access
+- { kind: Cache, old: { acl: { secretName: users } }, new: {} }
 
 - kind: RaftCluster
   old: { history: { retentionMs: 0, maxBytes: 999000000 } }
   new: {}
   warns: [spec.history.retentionMs 0 -> 3600000, spec.history.maxBytes 999000000 -> 268435456]
-  refused: Set it to 0 to keep the data
+  refused: "Add `history: {retentionMs: 0}`"
 - { kind: RaftCluster, old: {}, new: { history: { retentionMs: 1000 } }, warns: [spec.history.retentionMs 3600000 -> 1000] }
 - { kind: RaftCluster, old: {}, new: { history: { retentionMs: 0 }, snapshots: { keepEntries: 0 } } }
 - { kind: RaftCluster, old: { history: { retentionMs: 1000 } }, new: {} }
 
 - kind: Cache
-  old: { mode: Replicated, replicas: 2, memory: 1Gi, eviction: NoEviction }
-  new: { mode: Replicated, replicas: 2 }
-  warns: [spec.memory 1Gi -> 256Mi, spec.eviction NoEviction -> S3Fifo]
-  refused: Set it to 1Gi to keep the data
+  old: { memory: 1Gi }
+  new: {}
+  warns: [spec.memory 1Gi -> 256Mi]
+  refused: "Add `memory: 1Gi`"
 - kind: Cache
-  old: { mode: Replicated, replicas: 2, memory: 1Gi, eviction: NoEviction }
-  new: { mode: Replicated, replicas: 2, memory: 256Mi, eviction: Lru }
+  old: { memory: 1Gi }
+  new: { memory: 256Mi, eviction: Lru }
   warns: [spec.memory 1Gi -> 256Mi, spec.eviction NoEviction -> Lru]
-- { kind: Cache, old: { persistence: {}, memory: 128Mi, eviction: Lru }, new: { persistence: {} } }
-- { kind: Cache, old: { shards: 3 }, new: {}, warns: ["spec.shards 3 -> 1: the keys of the removed"], refused: Set it to 3 }
-- { kind: Cache, old: {}, new: { shards: 2, hotKeyRequests: 5 } }
-- { kind: Cache, old: {}, new: { memory: 1Gi }, warns: ["spec.persistence: is not set"] }
-- { kind: Cache, old: {}, new: { persistence: {}, memory: 128Mi }, warns: [spec.memory] }
-- { kind: Cache, old: {}, new: { mode: Replicated, replicas: 2, memory: 1Gi } }
+- { kind: Cache, old: { eviction: Lru }, new: {}, warns: ["spec.eviction Lru -> NoEviction: writes are refused"], refused: "Add `eviction: Lru`" }
+- { kind: Cache, old: { shards: 3, sharding: Client }, new: {}, warns: ["spec.shards 3 -> 1: the keys of the removed"], refused: "Add `shards: 3`" }
+- { kind: Cache, old: {}, new: { shards: 2, sharding: Client, hotKeyRequests: 5 } }
+- { kind: Cache, old: {}, new: { memory: 1Gi } }
+- { kind: Cache, old: { persistence: { enabled: false } }, new: { persistence: { enabled: false }, memory: 1Gi }, warns: ["spec.persistence: is off"] }
+- { kind: Cache, old: { eviction: S3Fifo, persistence: { enabled: false } }, new: { eviction: S3Fifo } }
+- { kind: Cache, old: { persistence: { enabled: false } }, new: { memory: 1Gi } }
+- { kind: Cache, old: { persistence: { enabled: false } }, new: {}, warns: [spec.persistence.enabled false -> true], refused: "Add `persistence: {enabled: false}`" }
+- { kind: Cache, old: { persistence: { enabled: false } }, new: { persistence: { enabled: false }, mode: Replicated, memory: 1Gi } }
 - kind: Cache
-  old: { mode: Cluster, shards: 3, replicas: 0 }
-  new: { mode: Cluster, shards: 3, replicas: 0, image: b }
-  warns: ["spec.persistence: is not set"]
+  old: { mode: Cluster, shards: 3, replicas: 0, persistence: { enabled: false } }
+  new: { mode: Cluster, shards: 3, replicas: 0, persistence: { enabled: false }, image: b }
+  warns: ["spec.persistence: is off"]
 - kind: Cache
-  old: { memory: 64Mi, persistence: {}, tier: { size: 64Mi } }
-  new: { memory: 64Mi, tier: { size: 64Mi } }
-  warns: ["spec.tier: loses its values", "spec.persistence: is removed"]
+  old: { mode: Cluster, shards: 3, replicas: 0, persistence: { enabled: false } }
+  new: { mode: Cluster, shards: 3, replicas: 0 }
+  warns: [spec.persistence.enabled false -> true]
+  refused: "Add `persistence: {enabled: false}`"
 - kind: Cache
-  old: { memory: 64Mi, persistence: {}, tier: { size: 64Mi } }
-  new: { memory: 64Mi, persistence: {} }
+  old: { mode: Cluster, shards: 3, replicas: 1, replication: { acknowledge: Primary } }
+  new: { mode: Cluster, shards: 3, replicas: 1 }
+  warns: [spec.replication.acknowledge Primary -> Replica]
+  refused: "Add `replication: {acknowledge: Primary}`"
+- { kind: Cache, old: { mode: Replicated, replication: { acknowledge: Primary } }, new: { mode: Replicated } }
+- kind: Cache
+  old: { eviction: Lru, tier: { size: 64Mi }, persistence: { enabled: false } }
+  new: { eviction: Lru, tier: { size: 64Mi } }
+  warns: ["spec.tier: loses its values", spec.persistence.enabled false -> true]
+  refused: "Add `persistence: {enabled: false}`"
+- kind: Cache
+  old: { eviction: Lru, tier: { size: 64Mi } }
+  new: { eviction: Lru, tier: { size: 64Mi }, persistence: { enabled: false } }
+  warns: ["spec.tier: loses its values", "spec.persistence: is turned off"]
+- kind: Cache
+  old: { eviction: Lru, tier: { size: 64Mi } }
+  new: { eviction: Lru }
   warns: ["spec.tier: is removed or resized"]
 - kind: Cache
-  old: { memory: 64Mi, persistence: {}, tier: { size: 64Mi } }
-  new: { memory: 64Mi, persistence: {}, tier: { size: 64Mi }, image: b }
+  old: { eviction: Lru, tier: { size: 64Mi } }
+  new: { eviction: Lru, tier: { size: 64Mi }, image: b }
 
 - kind: RateLimiter
   old: { rules: [{ name: a, limit: 5 }] }
@@ -74,7 +122,16 @@
 - kind: RateLimiter
   old: { rules: [{ name: a, limit: 5, unit: Day }] }
   new: { rules: [{ name: a, limit: 5, unit: Day }], image: b }
-  warns: ["spec.mode: is not Cluster"]
+- kind: RateLimiter
+  old: { rules: [{ name: a, limit: 5, unit: Day }], persistence: { enabled: false } }
+  new: { rules: [{ name: a, limit: 5, unit: Day }], persistence: { enabled: false }, image: b }
+  warns: ["spec.persistence: is off"]
+- kind: RateLimiter
+  old: { rules: [{ name: a, limit: 5, unit: Day }], persistence: { enabled: false } }
+  new: { rules: [{ name: a, limit: 5, unit: Day }] }
+  warns: [spec.persistence.enabled false -> true]
+  refused: "Add `persistence: {enabled: false}`"
+- { kind: RateLimiter, old: { persistence: { enabled: false } }, new: {} }
 - { kind: RateLimiter, old: {}, new: { image: b } }
 
 - kind: CommitLog
@@ -90,7 +147,7 @@
   old: { topics: { retentionMs: 2592000000 } }
   new: {}
   warns: [spec.topics.retentionMs 2592000000 -> 604800000]
-  refused: Set it to 2592000000 to keep the data, or to 604800000 to accept that
+  refused: "Add `topics: {retentionMs: 2592000000}`"
 - kind: CommitLog
   old: { topics: { retentionMs: 2592000000 } }
   new: { topics: { retentionMs: 604800000 } }
@@ -107,12 +164,12 @@
   old: { declaredTopics: [{ name: a, configs: { retention.ms: "-1", cleanup.policy: compact, segment.ms: "5" } }] }
   new: { declaredTopics: [{ name: a, configs: {} }] }
   warns: ["spec.declaredTopics[a].configs.cleanup.policy", "spec.declaredTopics[a].configs.retention.ms"]
-  refused: Set it to "-1" to keep the data, or to "604800000" to accept that
+  refused: 'Add `configs: {retention.ms: "-1"}` to that entry'
 - kind: CommitLog
   old: { declaredTopics: [{ name: a, configs: { retention.ms: "700000000" } }] }
   new: { declaredTopics: [{ name: a, configs: {} }], topics: { retentionMs: 800000000 } }
   warns: ["spec.declaredTopics[a].configs.retention.ms"]
-  refused: Set it to "700000000"
+  refused: 'retention.ms: "700000000"'
 - kind: CommitLog
   old: { declaredTopics: [{ name: a, configs: { retention.ms: "-1" } }] }
   new: { declaredTopics: [{ name: a, configs: { retention.ms: "604800000", retention.bytes: "9", cleanup.policy: compact } }] }
@@ -134,16 +191,24 @@
   warns: [spec.regions]
   refused: "spec.regions: is omitted"
 - { kind: GeoStore, old: { regions: [{ name: eu }, { name: sa }] }, new: { regions: [{ name: eu }, { name: sa, members: 0 }] } }
+- { kind: GeoStore, old: { strictIsolation: false }, new: {}, warns: [spec.strictIsolation false -> true], refused: "spec.strictIsolation: is omitted" }
+- { kind: GeoStore, old: { allowMultipleWinners: true }, new: {}, warns: [spec.allowMultipleWinners true -> false], refused: "spec.allowMultipleWinners: is omitted" }
+- { kind: GeoStore, old: { allowMultipleWinners: true }, new: { allowMultipleWinners: false }, warns: [spec.allowMultipleWinners true -> false] }
 
 - kind: JobQueue
   old: { limits: { maxFinishedJobs: 20000, maxRecords: 2000000, maxLogBytes: 300000000, maxFileBytes: 5000000000 } }
   new: {}
   warns: [spec.limits.maxFinishedJobs 20000 -> 10000, spec.limits.maxRecords, spec.limits.maxLogBytes, spec.limits.maxFileBytes]
-  refused: Set it to 20000 to keep the data
+  refused: "Add `limits: {maxFinishedJobs: 20000}`"
 - { kind: JobQueue, old: {}, new: { limits: { maxFinishedJobs: 5, maxJobs: 5 } }, warns: [spec.limits.maxFinishedJobs 10000 -> 5] }
 - { kind: JobQueue, old: { tenants: [{ name: a }] }, new: {}, warns: [spec.tenants], refused: "used again: a" }
 - { kind: JobQueue, old: { tenants: [{ name: a }, { name: b }] }, new: { tenants: [{ name: b }] }, warns: [spec.tenants] }
 - { kind: JobQueue, old: { files: { volume: { claimName: f } } }, new: {}, warns: ["spec.files: the files in claim f/"] }
+- kind: JobQueue
+  old: { tenants: &two [{ name: a }, { name: b }], workerPools: [{ name: worker, shared: true }] }
+  new: { tenants: *two }
+  warns: ["spec.workerPools: the shared pool worker"]
+  refused: "shared: true"
 - { kind: JobQueue, old: {}, new: { files: { volume: { claimName: f } } } }
 
 - kind: StreamProcessor
@@ -159,6 +224,18 @@
 - { kind: StreamProcessor, old: { sql: *sql, reset: now }, new: *counts }
 - { kind: StreamProcessor, old: *counts, new: { sql: *sql, stateTtlSeconds: 60 }, warns: [spec.stateTtlSeconds unset -> 60] }
 - { kind: StreamProcessor, old: { sql: *sql, stateTtlSeconds: 60 }, new: *counts }
+- kind: StreamProcessor
+  old:
+    commitLog: { name: events, user: job }
+    lateRows: Drop
+    sql: &timed |
+      CREATE TABLE a (t TIMESTAMP(3), WATERMARK FOR t AS t) WITH ('connector' = 'datagen');
+      CREATE TABLE b (t TIMESTAMP(3)) WITH ('connector' = 'kafka', 'topic' = 'b', 'format' = 'json');
+      INSERT INTO b SELECT t FROM a;
+  new: { commitLog: { name: events, user: job }, sql: *timed }
+  warns: [spec.lateRows Drop -> Keep]
+  refused: "Add `lateRows: Drop`"
+- { kind: StreamProcessor, old: { commitLog: { name: events }, lateRows: Drop, sql: *timed }, new: { commitLog: { name: events }, sql: *timed } }
 - kind: StreamProcessor
   old: *counts
   new:

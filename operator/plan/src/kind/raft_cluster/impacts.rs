@@ -2,9 +2,9 @@
 
 use quorate_api::RaftClusterSpec;
 
-use crate::Deletion;
+use crate::Impact;
 
-pub(super) fn of(old: &RaftClusterSpec, new: &RaftClusterSpec) -> Vec<Deletion> {
+pub(super) fn of(old: &RaftClusterSpec, new: &RaftClusterSpec) -> Vec<Impact> {
     let [old, new] = [old, new].map(|it| it.history.clone().unwrap_or_default());
     let limits = [
         (
@@ -20,7 +20,7 @@ pub(super) fn of(old: &RaftClusterSpec, new: &RaftClusterSpec) -> Vec<Deletion> 
         .filter(|&(_, old, new)| new != 0 && (old == 0 || new < old));
     lowered
         .map(|(field, old, new)| {
-            Deletion::of_defaulted(field, "older revisions are compacted").with_values(old, new)
+            Impact::of_defaulted(field, "older revisions are compacted").with_values(old, new)
         })
         .collect()
 }

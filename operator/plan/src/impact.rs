@@ -1,7 +1,8 @@
-//! The stored data that an edit of a spec deletes. Every such edit is warned of. One that deletes
-//! data only because a field is omitted is refused, until the manifest states a value.
+//! What an edit of a spec costs: stored data, its clients' access, or its protection from strangers.
+//! Every such edit is warned of. One that results only from an omitted field needs consent: it is
+//! refused or [held](crate::hold) until the manifest states a value.
 
-mod stated;
+pub(crate) mod access;
 
 use std::fmt::{self, Display};
 
@@ -12,23 +13,21 @@ use crate::history::revision;
 use crate::maintenance::{running, running_spec};
 use crate::{AnyKind, Invalid, Rejected};
 
-pub(crate) use stated::is_stated;
-
-/// Stored data that an edit deletes, or lets the members delete.
+/// One cost of an edit.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Deletion {
+pub struct Impact {
     /// The field's path, such as `spec.backup.keep`.
     field: String,
     /// The old and the new value, as a manifest has them.
     values: Option<(String, String)>,
-    /// What is deleted, as a clause.
+    /// What is lost, as a clause.
     effect: String,
-    /// The JSON pointer that the manifest must state, if a default can cause the deletion.
+    /// The JSON pointer that the manifest must state, if a default can have this impact.
     consent: Option<String>,
 }
 
-impl Deletion {
-    /// A deletion that needs no consent, because no default causes it.
+impl Impact {
+    /// An impact that needs no consent, because no default causes it.
     pub(crate) fn new(field: impl Into<String>, effect: impl Into<String>) -> Self {
         Self {
             field: field.into(),
@@ -38,12 +37,13 @@ impl Deletion {
         }
     }
 
-    /// A deletion by a field that has a default.
+    /// An impact of a field that has a default. That must not be in the CRD, or the operator would
+    /// take it for consent: see [`StatefulKind::CONSENT_FIELDS`](crate::StatefulKind::CONSENT_FIELDS).
     pub(crate) fn of_defaulted(field: &str, effect: impl Into<String>) -> Self {
-        Self::new(field, effect).unless_stated(format!("/{}", field.replace('.', "/")))
+        Self::new(field, effect).unless_stated(pointer_of(field))
     }
 
-    /// The deletion by a limit that has a default, if the limit is lowered.
+    /// The impact of a limit that has a default, if the limit is lowered.
     pub(crate) fn of_limit<T: Ord + Display>(
         field: &str,
         old: T,
@@ -64,25 +64,54 @@ impl Deletion {
         self
     }
 
-    fn refusal(self) -> Invalid {
-        let effect = self.effect;
-        let message = match self.values {
-            Some((old, new)) => format!(
-                "is omitted, so it would change from {old} to the default {new}, and {effect}. Set it to {old} to \
-                 keep the data, or to {new} to accept that"
-            ),
-            None => format!(
-                "is omitted, so it would get its default, and {effect}. State the entries that you want"
-            ),
+    /// The error for a manifest that omits the field.
+    fn refusal(&self, pointer: &str) -> Invalid {
+        let effect = &self.effect;
+        let message = match &self.values {
+            Some((old, new)) => {
+                // Only the pointer says where an entry of a list is.
+                let path = if self.field.contains('[') {
+                    pointer
+                } else {
+                    &pointer_of(&self.field)
+                };
+                let (place, keep) = line(path, old);
+                let (_, accept) = line(path, new);
+                format!(
+                    "is omitted, so {effect}. Add `{keep}` to {place} to keep today's behaviour, or \
+                     `{accept}` to accept that"
+                )
+            }
+            None => format!("is omitted, and {effect}. State it in the manifest"),
         };
         Invalid {
-            field: self.field,
+            field: self.field.clone(),
             message,
         }
     }
 }
 
-impl Display for Deletion {
+fn pointer_of(field: &str) -> String {
+    format!("/{}", field.replace('.', "/"))
+}
+
+/// Where a manifest states a value at a JSON pointer, and the line that does it.
+fn line(pointer: &str, value: &str) -> (&'static str, String) {
+    let names = pointer.trim_start_matches("/spec/").rsplit('/');
+    let mut line = None;
+    for name in names {
+        if name.parse::<usize>().is_ok() {
+            return ("that entry", line.unwrap_or_else(|| value.to_owned()));
+        }
+        line = Some(match line {
+            None => format!("{name}: {value}"),
+            Some(inner) => format!("{name}: {{{inner}}}"),
+        });
+    }
+    ("the spec", line.expect("a pointer has a name"))
+}
+
+impl Display for Impact {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { field, effect, .. } = self;
         match &self.values {
@@ -92,41 +121,36 @@ impl Display for Deletion {
     }
 }
 
-/// Refuses an apply that deletes data through a field that `manifest` omits. `old` is the stored
+/// Refuses an apply that needs consent to a field that `manifest` omits. `old` is the stored
 /// resource with its status, and `new` the result of the apply.
 ///
 /// # Errors
-/// One for each such deletion. It says what to write.
+/// One for each such field. It says what to write.
 pub fn check_consent(
     kind: &dyn AnyKind,
     old: &Value,
     new: &Value,
     manifest: &Value,
 ) -> Result<(), Rejected> {
-    refuse_unstated(kind.deletions(old, new), |pointer| has(manifest, pointer))
-}
-
-pub(crate) fn refuse_unstated(
-    deletions: Vec<Deletion>,
-    is_stated: impl Fn(&str) -> bool,
-) -> Result<(), Rejected> {
-    let errors: Vec<_> = deletions
-        .into_iter()
-        .filter(|it| it.consent.as_deref().is_some_and(|it| !is_stated(it)))
-        .map(Deletion::refusal)
-        .collect();
+    let errors = missing_consents(&kind.impacts(old, new), manifest);
     if errors.is_empty() {
         return Ok(());
     }
     Err(Rejected::Invalid(errors))
 }
 
-fn has(document: &Value, pointer: &str) -> bool {
-    document.pointer(pointer).is_some_and(|it| !it.is_null())
+/// An error for each field that needs consent, and that `document` omits.
+pub(crate) fn missing_consents(impacts: &[Impact], document: &Value) -> Vec<Invalid> {
+    let refusal = |impact: &Impact| {
+        let pointer = impact.consent.as_deref()?;
+        let is_omitted = document.pointer(pointer).is_none_or(Value::is_null);
+        is_omitted.then(|| impact.refusal(pointer))
+    };
+    impacts.iter().filter_map(refusal).collect()
 }
 
 /// The resource with the settings under which its data is kept now. They differ from its spec
-/// while it is paused, invalid or rolled back.
+/// while it is paused, invalid, held or rolled back.
 pub(crate) fn in_effect(resource: &Value) -> Value {
     let mut current = running(resource);
     // A rollback restores only the fields of a revision.
@@ -145,13 +169,13 @@ pub(crate) fn restarts_members<S: serde::Serialize>(old: &S, new: &S) -> bool {
     revision(&json!(old)) != revision(&json!(new))
 }
 
-/// The deletions by the blocks that several kinds have. Both specs have their defaults.
-pub(crate) fn of_common_fields(old: &Value, new: &Value) -> Vec<Deletion> {
+/// The impacts of the blocks that several kinds have. Both specs have their defaults.
+pub(crate) fn of_common_fields(old: &Value, new: &Value) -> Vec<Impact> {
     let keep = |spec: &Value| spec["backup"]["keep"].as_i64();
     let effect = "the oldest backups are deleted after the next backup";
     let backups = keep(old)
         .zip(keep(new))
-        .and_then(|(old, new)| Deletion::of_limit("spec.backup.keep", old, new, effect));
+        .and_then(|(old, new)| Impact::of_limit("spec.backup.keep", old, new, effect));
     let mut found = Vec::from_iter(backups);
     for (field, when) in [
         ("whenDeleted", "with the resource"),
@@ -160,11 +184,11 @@ pub(crate) fn of_common_fields(old: &Value, new: &Value) -> Vec<Deletion> {
         let deletes =
             |spec: &Value| spec["storage"]["retention"][field] == json!(RetentionPolicy::Delete);
         if deletes(new) && !deletes(old) {
-            let deletion = Deletion::of_defaulted(
+            let impact = Impact::of_defaulted(
                 &format!("spec.storage.retention.{field}"),
                 format!("the members' volumes are deleted {when}"),
             );
-            found.push(deletion.with_values("Retain", "Delete"));
+            found.push(impact.with_values("Retain", "Delete"));
         }
     }
     found

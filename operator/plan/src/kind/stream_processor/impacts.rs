@@ -4,22 +4,22 @@ use quorate_api::{StreamProcessor, StreamProcessorSpec};
 use quorate_stream_sql::{Mode, compare, compile, compile_accepted};
 
 use super::edit;
-use crate::Deletion;
+use crate::Impact;
 
-pub(super) fn of(old: &StreamProcessor, new: &StreamProcessorSpec) -> Vec<Deletion> {
+pub(super) fn of(old: &StreamProcessor, new: &StreamProcessorSpec) -> Vec<Impact> {
     let Some(job) = edit::accepted(old).filter(|it| !it.sql.trim().is_empty()) else {
         return Vec::new();
     };
     if edit::resets(job, new) {
         let effect = "all state and source offsets are discarded";
-        return vec![Deletion::new("spec.reset", effect)];
+        return vec![Impact::new("spec.reset", effect)];
     }
     let mut found = Vec::new();
     let (before, after) = (old.spec.state_ttl_seconds, new.state_ttl_seconds);
     if let Some(seconds) = after.filter(|it| before.is_none_or(|before| *it < before)) {
         let before = before.map_or("unset".into(), |it| it.to_string());
-        let deletion = Deletion::new("spec.stateTtlSeconds", "older state expires");
-        found.push(deletion.with_values(before, seconds));
+        let impact = Impact::new("spec.stateTtlSeconds", "older state expires");
+        found.push(impact.with_values(before, seconds));
     }
     if job.sql != new.sql {
         found.extend(of_script(&job.sql, before, new).into_iter().flatten());
@@ -32,7 +32,7 @@ fn of_script(
     sql: &str,
     ttl_seconds: Option<i64>,
     spec: &StreamProcessorSpec,
-) -> Option<Vec<Deletion>> {
+) -> Option<Vec<Impact>> {
     let old = compile_accepted(sql, Mode::Resource).ok()?;
     let new = compile(&spec.sql).ok()?;
     let edit = Some(compare(&old, &new)).filter(|it| it.is_compatible())?;
@@ -53,8 +53,8 @@ fn of_script(
             effects.push(format!("the state of {} expires sooner", node.id));
         }
     }
-    let deletions = effects.into_iter().map(|it| Deletion::new("spec.sql", it));
-    Some(deletions.collect())
+    let impacts = effects.into_iter().map(|it| Impact::new("spec.sql", it));
+    Some(impacts.collect())
 }
 
 /// The script's TTL overrides the spec's, and 0 keeps state forever.
