@@ -1,6 +1,7 @@
-//! Long-running Kubernetes test (`make soak`): upgrades the operator and the resources of every earlier release, under client
+//! Long-running Kubernetes test (`make soak`): upgrades the operator and the resources of the previous release, under client
 //! load.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use quorate_plan::ROLLOUT;
 use quorate_testkit::geo_store::GeoWorkload;
 use quorate_testkit::kv_store::KvWorkload;
 use quorate_testkit::raft_cluster::ClientOptions;
-use quorate_testkit::release::{Build, Host, Release, Upgrade};
+use quorate_testkit::release::{Build, Host, Release, Upgrade, pod_uids};
 use quorate_testkit::{Load, Workload, cache, commit_log, rate_limiter};
 use serde_json::{Value, json};
 
@@ -17,7 +18,6 @@ use crate::cluster::{Cluster, NAMESERVER, RunningCluster, load_image, lock_machi
 use crate::install::{SYSTEM, path, wait_for_crds};
 use crate::raft_fixture::curl;
 use crate::resource::Resource;
-use crate::selection::assert_each_passes;
 use crate::stages::{Scenario, in_parallel, stage};
 use crate::stream_processor::start_pipeline;
 
@@ -32,28 +32,13 @@ const BATCHES: [&[&str]; 2] = [
 ];
 
 #[test]
-#[ignore = "builds earlier releases: make soak PART=upgrades/kubernetes"]
-fn every_kind_is_upgraded_from_every_release() -> Result<()> {
+#[ignore = "builds the previous release: make soak PART=upgrades/kubernetes"]
+fn every_kind_is_upgraded_from_the_previous_release() -> Result<()> {
     let _lock = lock_machine();
-    let releases = Release::all(Path::new(&path("")))?;
-    let commits: Vec<_> = releases.iter().map(|it| it.commit.clone()).collect();
-    assert_each_passes(&commits, |commit| {
-        let release = releases.iter().find(|it| it.commit == commit);
-        let upgrade = || upgrade_from(&release.context("no such release")?.build()?);
-        stage(&format!("from {commit}"), upgrade).is_ok()
-    });
-    Ok(())
-}
-
-fn upgrade_from(build: &Build) -> Result<()> {
-    for batch in BATCHES {
-        let mut apps = batch.to_vec();
-        apps.retain(|app| build.binary(&format!("quorate-{app}")).is_file());
-        if !apps.is_empty() {
-            upgrade_batch(build, &apps)?;
-        }
-    }
-    Ok(())
+    let build = Release::previous(Path::new(&path("")))?.build()?;
+    BATCHES
+        .iter()
+        .try_for_each(|apps| upgrade_batch(&build, apps))
 }
 
 fn upgrade_batch(build: &Build, apps: &[&str]) -> Result<()> {
@@ -72,13 +57,21 @@ fn upgrade_batch(build: &Build, apps: &[&str]) -> Result<()> {
     );
     let services = || namespace.items(&["services"], "app.kubernetes.io/managed-by=quorate");
     let before = cluster_ips(&services()?);
+    let pods = running.iter().map(|(resource, _)| pod_uids(resource));
+    let pods = pods.collect::<Result<Vec<_>>>()?;
     stage("the operator is upgraded", || {
         let manifest = std::fs::read_to_string(path("examples/operator.yaml"))?;
         install_operator(&cluster, &path("crds"), &manifest)
     })?;
-    let scenarios = running.into_iter().map(|(resource, load)| -> Scenario<'_> {
-        (resource.kind, Box::new(move || upgrade(&resource, load)))
-    });
+    let scenarios = running
+        .into_iter()
+        .zip(pods)
+        .map(|((resource, load), pods)| -> Scenario<'_> {
+            (
+                resource.kind,
+                Box::new(move || upgrade(&resource, &pods, load)),
+            )
+        });
     in_parallel(scenarios.collect())?;
     let after = cluster_ips(&services()?);
     ensure!(
@@ -86,7 +79,7 @@ fn upgrade_batch(build: &Build, apps: &[&str]) -> Result<()> {
         "Services changed from {before:?} to {after:?}"
     );
     if apps.contains(&"raft-cluster") {
-        the_raft_cluster_answers_by_service_name(&namespace, &after)?;
+        the_raft_cluster_answers_by_service_name(&namespace)?;
     }
     Ok(())
 }
@@ -128,7 +121,7 @@ fn start_resources(cluster: &Cluster, apps: &[&str]) -> Result<Vec<(Resource, Lo
         ..ClientOptions::default()
     };
     let cache_spec = json!({
-        "mode": "Cluster", "replicas": 2, "memory": "64Mi", "replication": { "acknowledge": "Replica" },
+        "mode": "Cluster", "shards": 1, "replicas": 2, "memory": "64Mi", "replication": { "acknowledge": "Replica" },
     });
     let cache_clients = cache::Clients {
         pause: CLIENT_PAUSE / 2,
@@ -203,24 +196,34 @@ fn start(
         name: "demo",
     };
     spec["image"] = json!(OLD_IMAGE);
-    // Some examples set these fields, which their kind's released CRD lacks.
-    for field in ["allowedHosts", "etcd", "dynamodb", "strictIsolation"] {
-        spec[field] = Value::Null;
-    }
-    let resource = resource.create_from_example(&format!("examples/{app}.yaml"), spec)?;
+    // The examples may have fields that the release lacks.
+    cluster.apply(&json!({
+        "apiVersion": "quorate.dev/v1alpha1", "kind": api_kind(kind)?, "metadata": { "name": resource.name }, "spec": spec,
+    }))?;
+    resource.wait_ready()?;
     let load = Load::start_slow(kind, resource.endpoints()?, clients)?;
     Ok(Some((resource, load)))
 }
 
-fn upgrade(resource: &Resource, load: Load) -> Result<()> {
+fn api_kind(singular: &str) -> Result<&'static str> {
+    let mut names = quorate_plan::kinds().iter().map(|kind| kind.names());
+    Ok(&names
+        .find(|it| it.singular == singular)
+        .context("no such kind")?
+        .kind)
+}
+
+fn upgrade(resource: &Resource, pods: &BTreeMap<String, String>, load: Load) -> Result<()> {
     let upgrade = Upgrade {
         host: resource,
         old_image: OLD_IMAGE,
         new_image: NEW_IMAGE,
-        members: resource.claims()?.len(),
+        members: pods.len(),
         canaries: 1,
     };
-    upgrade.run(|step, run| resource.measure_fault(&load, step, run).map(drop))?;
+    upgrade.keep_clients(pods, &|step, run| {
+        resource.measure_fault(&load, step, run).map(drop)
+    })?;
     load.finish(&resource.endpoints()?)
 }
 
@@ -239,13 +242,8 @@ fn cluster_ips(services: &Value) -> Vec<(String, String)> {
 }
 
 /// Members check the Host header, so they must know the name that the release gave the Service.
-fn the_raft_cluster_answers_by_service_name(
-    cluster: &Cluster,
-    services: &[(String, String)],
-) -> Result<()> {
-    let mut names = services.iter().map(|(name, _)| name);
-    let service = names.find(|name| ["demo-client", "demo-rcl-client"].contains(&name.as_str()));
-    let service = service.context("no client Service")?;
+fn the_raft_cluster_answers_by_service_name(cluster: &Cluster) -> Result<()> {
+    let service = "demo-rcl-client";
     let selector = format!("kubernetes.io/service-name={service}");
     let addresses = "jsonpath={.items[*].endpoints[*].addresses[0]}";
     let addresses =

@@ -1,5 +1,6 @@
-//! Upgrade tests: the current `quorate up` opens the data, and takes over the running resources, of earlier releases.
+//! Upgrade tests: the current `quorate up` opens the data of every release, and takes over the running resources of the previous one.
 
+use std::cell::OnceCell;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,9 +10,9 @@ use quorate_testkit::geo_store::GeoWorkload;
 use quorate_testkit::job_queue::{self, JobWorkload};
 use quorate_testkit::kv_store::KvWorkload;
 use quorate_testkit::raft_cluster::ClientOptions;
-use quorate_testkit::release::{Build, Fixture, Host, Release, Upgrade};
+use quorate_testkit::release::{Build, Fixture, Host, Release, UnderLoad, Upgrade, pod_uids};
 use quorate_testkit::stream_processor::PipelineWorkload;
-use quorate_testkit::{Expect, Load, Up, Workload, cache, commit_log, rate_limiter};
+use quorate_testkit::{Credentials, Expect, Load, Up, Workload, cache, commit_log, rate_limiter};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -28,7 +29,7 @@ const NEW_IMAGE: &str = "quorate:working-tree";
 /// Cargo runs tests in their package's folder.
 fn releases() -> Result<Vec<Release>> {
     let releases = Release::all(&Path::new("..").canonicalize()?)?;
-    ensure!(releases.len() >= 5, "fixtures are missing: {releases:?}");
+    ensure!(releases.len() >= 6, "fixtures are missing: {releases:?}");
     Ok(releases)
 }
 
@@ -36,38 +37,46 @@ fn releases() -> Result<Vec<Release>> {
 fn the_data_of_every_release_opens_intact() -> Result<()> {
     quorate_requirements::require!(REDIS_TOOLS, KCAT);
     let _lock = lock_machine();
-    for release in releases()? {
-        let backups = verify(&release.fixture())?;
+    let releases = releases()?;
+    for release in &releases {
+        // A move to mutual TLS restarts every member up to four times.
+        let consents = Some(release) == releases.last();
+        let backups = verify(&release.fixture(), consents)?;
         let min_backups = match release.format {
             ..3 => 0,
             3 => 3,
             4 => 13,
-            _ => 18,
+            5 => 18,
+            _ => 21,
         };
         ensure!(backups >= min_backups, "{release:?} has {backups} backups");
     }
     Ok(())
 }
 
-/// Opens each part of a fixture and restores its backups. Returns the number of backups.
-fn verify(fixture: &Fixture) -> Result<usize> {
+/// Opens each part of a fixture and restores its backups. Returns the number of backups. Its
+/// resources stay held, unless the test `consents`.
+fn verify(fixture: &Fixture, consents: bool) -> Result<usize> {
     let mut backups = 0;
     for part in fixture.parts()? {
         let name = part.folder().display().to_string();
         backups += match std::env::var_os("QUORATE_EMULATED_BINARIES") {
             Some(emulated) => verify_emulated(&part, Path::new(&emulated)),
-            None => verify_part(&part, &quorate()),
+            None => verify_part(&part, &quorate(), consents),
         }
         .context(name)?;
     }
     Ok(backups)
 }
 
-fn verify_part(part: &Fixture, quorate: &Path) -> Result<usize> {
+fn verify_part(part: &Fixture, quorate: &Path, consents: bool) -> Result<usize> {
     let folder = tempfile::tempdir()?;
     let state = folder.path().join("state");
     part.restore(&state)?;
-    let mut up = Up::start(quorate, &state, &[])?;
+    let mut up = Up::start_secure(quorate, &state, &[])?;
+    if consents {
+        part.consent(&up)?;
+    }
     part.verify(&up)?;
     up.stop(Signal::TERM, DEADLINE)?;
     part.verify_backups(quorate, &state)
@@ -99,7 +108,8 @@ fn verify_emulated(part: &Fixture, emulated: &Path) -> Result<usize> {
             };
             std::os::unix::fs::symlink(source, folder.path().join(binary))?;
         }
-        backups = Some(verify_part(part, &copy).with_context(|| format!("emulated {name}"))?);
+        backups =
+            Some(verify_part(part, &copy, false).with_context(|| format!("emulated {name}"))?);
         println!("{}: opened by the emulated {name}", part.folder().display());
     }
     backups.context("the part has no kind")
@@ -129,32 +139,15 @@ fn a_fixture_of_the_working_tree_has_every_kind_and_opens_intact() -> Result<()>
             fixture.has_kind(name)?,
             "a new release's fixture would have no {name}"
         );
-        verify(&fixture)?;
+        verify(&fixture, false)?;
         println!("{name}: recorded and read again");
     }
     Ok(())
 }
 
-/// The second release could not open the first one's RaftClusters, and started empty members beside them.
 #[test]
-#[ignore = "builds earlier releases: make soak PART=upgrades/processes"]
-fn data_that_the_second_release_failed_to_open_is_intact() -> Result<()> {
-    let (_lock, releases, folder) = (lock_machine(), releases()?, tempfile::tempdir()?);
-    let (fixture, state) = (releases[0].fixture(), folder.path().join("state"));
-    fixture.restore(&state)?;
-    let mut second = Up::start(&releases[1].build()?.binary("quorate"), &state, &[])?;
-    let has_duplicate = |up: &Up| Ok(up.members()?.iter().any(|it| it.name.contains("-rcl-")));
-    second.wait("empty members run", DEADLINE, || has_duplicate(&second))?;
-    second.stop(Signal::TERM, DEADLINE)?;
-    let up = Up::start(&quorate(), &state, &[])?;
-    fixture.verify(&up)?;
-    ensure!(!has_duplicate(&up)?, "{:?}", up.members()?);
-    Ok(())
-}
-
-#[test]
-#[ignore = "builds earlier releases: make soak PART=upgrades/processes"]
-fn a_raft_cluster_is_upgraded_from_every_release() -> Result<()> {
+#[ignore = "builds the previous release: make soak PART=upgrades/processes"]
+fn a_raft_cluster_is_upgraded_from_the_previous_release() -> Result<()> {
     let clients = ClientOptions {
         pause: CLIENT_PAUSE,
         ..ClientOptions::default()
@@ -168,8 +161,8 @@ fn a_raft_cluster_is_upgraded_from_every_release() -> Result<()> {
 }
 
 #[test]
-#[ignore = "builds earlier releases: make soak PART=upgrades/processes"]
-fn a_cache_is_upgraded_from_every_release() -> Result<()> {
+#[ignore = "builds the previous release: make soak PART=upgrades/processes"]
+fn a_cache_is_upgraded_from_the_previous_release() -> Result<()> {
     let spec = json!({
         "mode": "Cluster", "shards": 2, "replicas": 1, "memory": "64Mi", "replication": { "acknowledge": "Replica" },
     });
@@ -181,8 +174,8 @@ fn a_cache_is_upgraded_from_every_release() -> Result<()> {
 }
 
 #[test]
-#[ignore = "builds earlier releases: make soak PART=upgrades/processes"]
-fn a_rate_limiter_is_upgraded_from_every_release() -> Result<()> {
+#[ignore = "builds the previous release: make soak PART=upgrades/processes"]
+fn a_rate_limiter_is_upgraded_from_the_previous_release() -> Result<()> {
     let clients = rate_limiter::RateLimitWorkload {
         pause: CLIENT_PAUSE,
         faults: 0,
@@ -196,8 +189,8 @@ fn a_rate_limiter_is_upgraded_from_every_release() -> Result<()> {
 }
 
 #[test]
-#[ignore = "builds earlier releases: make soak PART=upgrades/processes"]
-fn a_commit_log_is_upgraded_from_every_release() -> Result<()> {
+#[ignore = "builds the previous release: make soak PART=upgrades/processes"]
+fn a_commit_log_is_upgraded_from_the_previous_release() -> Result<()> {
     let clients = commit_log::Numbers {
         pause: CLIENT_PAUSE,
         ..commit_log::Numbers::default()
@@ -214,8 +207,8 @@ fn a_commit_log_is_upgraded_from_every_release() -> Result<()> {
 }
 
 #[test]
-#[ignore = "builds earlier releases: make soak PART=upgrades/processes"]
-fn a_geo_store_is_upgraded_from_every_release() -> Result<()> {
+#[ignore = "builds the previous release: make soak PART=upgrades/processes"]
+fn a_geo_store_is_upgraded_from_the_previous_release() -> Result<()> {
     let clients = GeoWorkload {
         pause: CLIENT_PAUSE,
         ..GeoWorkload::default()
@@ -227,8 +220,8 @@ fn a_geo_store_is_upgraded_from_every_release() -> Result<()> {
 }
 
 #[test]
-#[ignore = "builds earlier releases: make soak PART=upgrades/processes"]
-fn a_job_queue_is_upgraded_from_every_release() -> Result<()> {
+#[ignore = "builds the previous release: make soak PART=upgrades/processes"]
+fn a_job_queue_is_upgraded_from_the_previous_release() -> Result<()> {
     let spec = json!({
         "replicas": 3,
         "workerPools": [{ "name": "worker", "minReplicas": 2, "maxReplicas": 2 }],
@@ -245,8 +238,8 @@ fn a_job_queue_is_upgraded_from_every_release() -> Result<()> {
 }
 
 #[test]
-#[ignore = "builds earlier releases: make soak PART=upgrades/processes"]
-fn a_kv_store_is_upgraded_from_every_release() -> Result<()> {
+#[ignore = "builds the previous release: make soak PART=upgrades/processes"]
+fn a_kv_store_is_upgraded_from_the_previous_release() -> Result<()> {
     let clients = KvWorkload {
         pause: CLIENT_PAUSE,
         ..KvWorkload::default()
@@ -261,8 +254,8 @@ fn a_kv_store_is_upgraded_from_every_release() -> Result<()> {
 }
 
 #[test]
-#[ignore = "builds earlier releases: make soak PART=upgrades/processes"]
-fn a_stream_processor_is_upgraded_from_every_release() -> Result<()> {
+#[ignore = "builds the previous release: make soak PART=upgrades/processes"]
+fn a_stream_processor_is_upgraded_from_the_previous_release() -> Result<()> {
     let spec = json!({ "sql": PipelineWorkload::SQL, "commitLog": { "name": "events" } });
     upgrade("StreamProcessor", "quorate-stream-processor", &spec, |up| {
         let broker = up
@@ -279,45 +272,28 @@ fn a_stream_processor_is_upgraded_from_every_release() -> Result<()> {
     })
 }
 
-/// The releases whose commits `QUORATE_ONLY` lists, or all releases if it is not set.
-fn selected_releases() -> Result<Vec<Release>> {
-    let mut releases = releases()?;
-    if let Ok(only) = std::env::var("QUORATE_ONLY") {
-        releases.retain(|release| only.split(',').any(|commit| commit == release.commit));
-        ensure!(
-            releases.len() == only.split(',').count(),
-            "QUORATE_ONLY={only} must list commits of tests/testkit/releases"
-        );
-    }
-    Ok(releases)
+/// What the user adds to the manifest of a held resource.
+#[derive(Clone, Copy, Debug)]
+enum Consent {
+    KeepClients,
+    AcceptDefaults,
 }
 
-/// From every selected release that has the kind. If there is none, from a copy of the working tree's binaries.
 fn upgrade<W: Workload>(
     kind: &str,
     binary: &str,
     spec: &Value,
     clients: impl Fn(&Up) -> Result<W>,
 ) -> Result<()> {
-    let (_lock, folder, mut builds) = (lock_machine(), tempfile::tempdir()?, Vec::new());
-    for release in selected_releases()? {
-        if release.fixture().has_kind(kind)? {
-            builds.push((release.build()?, release.commit));
-        }
-    }
-    if builds.is_empty() {
-        builds.push((
-            Build::copy_of(&quorate(), binary, folder.path())?,
-            "the working tree".into(),
-        ));
-    }
+    let _lock = lock_machine();
+    let build = Release::previous(&Path::new("..").canonicalize()?)?.build()?;
     let mut resource = json!({
         "apiVersion": "quorate.dev/v1alpha1", "kind": kind, "metadata": { "name": NAME }, "spec": spec,
     });
     resource["spec"]["image"] = json!(OLD_IMAGE);
-    for (build, origin) in builds {
-        let name = format!("{kind} from {origin}");
-        upgrade_from(&name, &build, binary, &resource, &clients).context(name)?;
+    for consent in [Consent::KeepClients, Consent::AcceptDefaults] {
+        let name = format!("{kind}, {consent:?}");
+        upgrade_from(&name, &build, binary, &resource, consent, &clients).context(name)?;
     }
     Ok(())
 }
@@ -327,6 +303,7 @@ fn upgrade_from<W: Workload>(
     build: &Build,
     binary: &str,
     resource: &Value,
+    consent: Consent,
     clients: impl Fn(&Up) -> Result<W>,
 ) -> Result<()> {
     let folder = tempfile::tempdir()?;
@@ -346,44 +323,89 @@ fn upgrade_from<W: Workload>(
     let brokers = resource["spec"].get("commitLog").map(|metadata| {
         json!({ "apiVersion": "quorate.dev/v1alpha1", "kind": "CommitLog", "metadata": metadata, "spec": {} })
     });
+    let has_brokers = brokers.is_some();
     let documents: Vec<_> = brokers.into_iter().chain([resource.clone()]).collect();
     let documents = write_documents(folder.path(), &documents)?;
-    let mut old = Up::start(
+    let mut old = Up::start_secure(
         &build.binary("quorate"),
         &state,
         &[&image, "-f", &documents],
     )?;
     old.wait_ready(&kind, NAME, DEADLINE)?;
     let members = old.members()?.len();
-    let load = Load::start_slow(name, old.endpoints(&kind, NAME)?, clients(&old)?)?;
+    let pods = pod_uids(&Local {
+        up: &old,
+        kind: &kind,
+        file,
+    })?;
+    let load = OnceCell::new();
+    if let Consent::KeepClients = consent {
+        let _ = load.set(Load::start_slow(
+            name,
+            old.endpoints(&kind, NAME)?,
+            clients(&old)?,
+        )?);
+    }
     // Members outlive a killed `up`, and the next one adopts them.
     old.stop(Signal::KILL, DEADLINE)?;
-    let up = Up::start(&quorate(), &state, &[&image])?;
+    let up = Up::start_secure(&quorate(), &state, &[&image])?;
     up.wait_ready(&kind, NAME, DEADLINE)?;
     let log = std::fs::read_to_string(up.log())?;
     ensure!(log.matches(": adopted").count() == members, "{log}");
 
-    let host = Local {
-        up: &up,
-        kind: &kind,
-        file,
-    };
     let upgrade = Upgrade {
-        host: &host,
+        host: &Local {
+            up: &up,
+            kind: &kind,
+            file,
+        },
         old_image: OLD_IMAGE,
         new_image: NEW_IMAGE,
-        members: host.pods()?.len(),
+        members: pods.len(),
         canaries: 1 + resource["spec"]["workerPools"]
             .as_array()
             .map_or(0, Vec::len),
     };
-    upgrade.run(|step, run| load.measure_fault(step, Expect::Service, run).map(drop))?;
+    let start_with_binding = || {
+        // A StreamProcessor's load goes to its brokers, which stay held.
+        let credentials = match has_brokers {
+            true => Credentials::default(),
+            false => wait_for_credentials(&up, &kind)?,
+        };
+        Load::start_slow_as(
+            name,
+            up.endpoints(&kind, NAME)?,
+            &credentials,
+            clients(&up)?,
+        )
+    };
+    let under_load: UnderLoad<'_> = &|step, run| {
+        if load.get().is_none() {
+            let _ = load.set(start_with_binding()?);
+        }
+        let load = load.get().context("no load")?;
+        load.measure_fault(step, Expect::Service, run).map(drop)
+    };
+    match consent {
+        Consent::KeepClients => upgrade.keep_clients(&pods, under_load)?,
+        Consent::AcceptDefaults => upgrade.accept_defaults(&pods, under_load)?,
+    }
     let current = quorate().with_file_name(binary).canonicalize()?;
     for member in up.members()?.iter().filter(|it| it.name.starts_with(NAME)) {
         let runs = std::fs::read_link(format!("/proc/{}/exe", member.pid))?;
         ensure!(runs == current, "{} runs {}", member.name, runs.display());
     }
+    let load = load.into_inner().context("no load")?;
     load.finish(&up.endpoints(&kind, NAME)?)
+}
+
+/// Waits until the binding has a CA and a password.
+fn wait_for_credentials(up: &Up, kind: &str) -> Result<Credentials> {
+    up.wait("the binding has a CA and a password", DEADLINE, || {
+        let found = up.credentials(kind, NAME)?;
+        Ok(found.ca_file.is_some() && found.password.is_some())
+    })?;
+    up.credentials(kind, NAME)
 }
 
 /// The resource under test, and its manifest.

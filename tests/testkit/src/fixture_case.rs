@@ -17,6 +17,14 @@ pub(crate) const SECRET: &str = "fixture";
 /// The password in [`SECRET`].
 pub(crate) const PASSWORD: &str = "fixture-password";
 
+/// The manifest of [`SECRET`].
+pub(crate) fn secret() -> Value {
+    json!({
+        "apiVersion": "v1", "kind": "Secret", "metadata": { "name": SECRET },
+        "stringData": { "password": PASSWORD },
+    })
+}
+
 /// Reads the contents of a resource.
 pub(crate) type Read = fn(&Up, &Case) -> Result<Value>;
 

@@ -52,9 +52,6 @@ const KUBERNETES_CELLS: &str = "QUORATE_CELLS='drain,drain-bound-volumes,orphan,
     password-cap/RateLimiter,authentication/RaftCluster,tls-on/CommitLog,tls-issuer/GeoStore,\
     tls-endpoint/Cache'";
 
-/// The latest release, 0.5.0, by its commit in `tests/testkit/releases`.
-const LATEST_RELEASE: &str = "QUORATE_ONLY='03e8ded'";
-
 /// One plan of `examples/lab` for each kind that has members.
 const RELEASE_PLANS: &str = "QUORATE_ONLY='raft-cluster-failover,cache-failover,\
     rate-limiter-handover,commit-log-failover,geo-store-partition,job-queue-failover,\
@@ -74,7 +71,7 @@ pub const RELEASE_BUILD_MINUTES: u64 = 55;
 #[rustfmt::skip]
 pub const RELEASE: Part = Part { name: "release", about: "the subset to run before a release", steps: &[
     step("stored-data", 4, Processes("the_data_of_every_release_opens_intact")),
-    step("upgrade", 16, ProcessesWith(LATEST_RELEASE, "--ignored is_upgraded_from_every_release")),
+    step("upgrade", 16, Processes("--ignored is_upgraded_from_the_previous_release")),
     step("plans", 6, ProcessesWith(RELEASE_PLANS, "--ignored every_example_plan_has")),
     step("raft-cluster", 3, Processes("--ignored raft_cluster::etcd::the_python_clients_tests")),
     step("cache", 5, Processes("--ignored cache::suites::redis_py::")),
@@ -176,7 +173,7 @@ pub const PARTS: &[Part] = &[
         step("kills", 30, Kubernetes("--ignored a_raft_cluster_survives_every_cluster_fault")),
         step("on-quorate", 13, FastTierWith("QUORATE_TEST_ON_QUORATE='true'")),
     ] },
-    Part { name: "upgrades", about: "upgrades from each release, canaries and rollbacks", steps: &[
+    Part { name: "upgrades", about: "upgrades from the previous release, canaries and rollbacks", steps: &[
         step("processes", 60, Processes("--ignored releases:: adoption::")),
         step("rollouts", 15, Processes("--ignored rollouts::")),
         step("kubernetes", 65, Kubernetes("--ignored releases::")),

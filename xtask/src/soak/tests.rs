@@ -1,6 +1,5 @@
 //! Checks the steps of `cargo xtask soak` against the tests in the source.
 
-use quorate_testkit::release::Release;
 
 use super::Soak;
 use super::parts::{RELEASE, RELEASE_BUILD_MINUTES, selectable_steps, selects, steps};
@@ -181,23 +180,6 @@ fn the_release_subset_covers_every_kind() {
         let file = root.join(format!("examples/lab/{plan}.yaml"));
         assert!(file.is_file(), "{} does not exist", file.display());
     }
-}
-
-#[test]
-fn the_release_subset_upgrades_only_from_the_latest_release() {
-    let root = crate::root().unwrap();
-    let latest = Release::all(&root).unwrap().pop().unwrap();
-    assert_eq!(
-        release_cases("upgrade"),
-        [latest.commit.as_str()],
-        "update LATEST_RELEASE in parts.rs"
-    );
-    // Tests that ignored the variable would pass too, but would build every release.
-    let source = std::fs::read_to_string(root.join(PROCESSES).join("releases.rs")).unwrap();
-    assert!(
-        source.contains("QUORATE_ONLY"),
-        "the upgrade tests must select releases by QUORATE_ONLY"
-    );
 }
 
 #[test]

@@ -5,9 +5,9 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
 use super::post;
-use crate::Up;
 use crate::command::curl;
 use crate::fixture_case::{Case, PASSWORD, SECRET};
+use crate::{Credentials, Up};
 
 /// Each is also the name of a rule and of its key.
 const ALGORITHMS: [&str; 4] = ["TokenBucket", "FixedWindow", "SlidingWindow", "SlidingLog"];
@@ -73,7 +73,12 @@ fn write(up: &Up, case: &Case) -> Result<()> {
     let url = case.endpoints(up)?.remove(0);
     for algorithm in ALGORITHMS {
         for (user, sent) in (0..USERS).flat_map(|user| (0..user).map(move |sent| (user, sent))) {
-            let response = post(&url, "check", &request(algorithm, user))?;
+            let response = post(
+                &Credentials::default(),
+                &url,
+                "check",
+                &request(algorithm, user),
+            )?;
             let is_allowed = response["allowed"] == true;
             ensure!(is_allowed == (sent < LIMIT), "{response}");
         }
@@ -87,7 +92,12 @@ fn read(up: &Up, case: &Case) -> Result<Value> {
     let mut counters = json!({});
     for algorithm in ALGORITHMS {
         let remaining = (0..USERS).map(|user| {
-            let response = post(&url, "explain", &request(algorithm, user))?;
+            let response = post(
+                &Credentials::default(),
+                &url,
+                "explain",
+                &request(algorithm, user),
+            )?;
             let rule = &response["rules"][0];
             ensure!(rule["onPartition"].is_null(), "{response}");
             let remaining = rule["remaining"].as_u64();

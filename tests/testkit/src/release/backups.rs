@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::Up;
 use crate::command::output;
-use crate::fixture_case::Case;
+use crate::fixture_case::{Case, secret};
 
 /// Where a state folder keeps the volumes.
 const VOLUMES: &str = "volumes/default";
@@ -25,7 +25,7 @@ pub(super) fn restore(quorate: &Path, state: &Path, cases: &[Case], backups: &Va
     let restored = state.with_file_name("restored");
     let volumes = restored.join(VOLUMES);
     std::fs::create_dir_all(&volumes)?;
-    let mut manifests = String::new();
+    let mut manifests = format!("{}\n", secret());
     for case in cases {
         let volume = case.backup_volume();
         let claim = volume["claimName"].as_str().context("no claim name")?;

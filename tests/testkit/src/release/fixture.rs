@@ -9,10 +9,11 @@ use anyhow::{Context, Result, bail, ensure};
 use rustix::process::Signal;
 use serde_json::{Map, Value, json};
 
+use super::consent::consent_lines;
 use super::{Build, backups, cases};
 use crate::Up;
 use crate::command::output;
-use crate::fixture_case::{Case, DEADLINE, PASSWORD, SECRET};
+use crate::fixture_case::{Case, DEADLINE, secret};
 
 const ARCHIVE: &str = "state.tar.gz";
 const CONTENTS: &str = "contents.json";
@@ -73,11 +74,9 @@ impl Fixture {
 
     /// Stores the data of these cases, stops the release, and archives its state folder.
     fn record_part(&self, build: &Build, cases: &[Case], scratch: &Path) -> Result<()> {
-        let secret = json!({
-            "apiVersion": "v1", "kind": "Secret", "metadata": { "name": SECRET },
-            "stringData": { "password": PASSWORD },
-        });
-        let manifests = [secret].into_iter().chain(cases.iter().map(Case::manifest));
+        let manifests = [secret()]
+            .into_iter()
+            .chain(cases.iter().map(Case::manifest));
         let manifests = manifests.map(|manifest| format!("---\n{manifest}\n"));
         let (file, state) = (scratch.join("resources.yaml"), scratch.join("state"));
         std::fs::write(&file, manifests.collect::<String>())?;
@@ -166,6 +165,28 @@ impl Fixture {
             if let Some(work) = case.open_work {
                 (work.finish)(up, &case).with_context(|| case.key())?;
             }
+        }
+        Ok(())
+    }
+
+    /// Checks that the held resources serve what the release stored, and then adds the lines that
+    /// keep their behaviour to each manifest. The members then restart to move to mutual TLS.
+    ///
+    /// # Errors
+    /// When a resource is not held, or its contents differ.
+    pub fn consent(&self, up: &Up) -> Result<()> {
+        self.verify_contents(up)?;
+        let file = tempfile::NamedTempFile::new()?;
+        for case in cases_in(&self.expected()?["resources"])? {
+            let mut resource = up.get(case.kind, case.name)?;
+            let (lines, _) = consent_lines(&resource).with_context(|| case.key())?;
+            let mut manifest = case.manifest();
+            manifest["spec"] = resource["spec"].take();
+            for (field, value) in lines.as_object().into_iter().flatten() {
+                manifest["spec"][field] = value.clone();
+            }
+            std::fs::write(&file, manifest.to_string())?;
+            up.run(&["apply", "-f", &file.path().to_string_lossy()])?;
         }
         Ok(())
     }

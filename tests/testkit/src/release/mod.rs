@@ -2,6 +2,7 @@
 
 mod backups;
 mod cases;
+mod consent;
 mod fixture;
 mod upgrade;
 
@@ -11,7 +12,7 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 
 pub use fixture::Fixture;
-pub use upgrade::{Host, Upgrade};
+pub use upgrade::{Host, UnderLoad, Upgrade, pod_uids};
 
 use crate::command::output;
 
@@ -54,6 +55,14 @@ impl Release {
         }
         releases.sort();
         Ok(releases)
+    }
+
+    /// The latest release, which is the only one from which a rolling upgrade works.
+    ///
+    /// # Errors
+    /// As [`Release::all`].
+    pub fn previous(repository: &Path) -> Result<Self> {
+        Self::all(repository)?.pop().context("there is no release")
     }
 
     /// The release that follows all existing ones, at this git revision.

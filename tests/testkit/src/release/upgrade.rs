@@ -1,4 +1,4 @@
-//! The steps of an upgrade test, from an earlier release to the working tree, the same on Kubernetes and under `quorate up`.
+//! The steps of an upgrade test, from the previous release to the working tree, the same on Kubernetes and under `quorate up`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value, json};
 
+use super::consent::{CONSENT_REQUIRED, consent_lines};
 use super::fixture::identity;
 use crate::condition;
 
@@ -26,7 +27,8 @@ pub trait Host {
     fn claims(&self) -> Result<Vec<Value>>;
 }
 
-/// The steps of an upgrade. The resource was created by the release, and pins its image.
+/// The steps of an upgrade. The release created the resource without `auth` and `tls`, and with a
+/// pinned image.
 #[derive(Clone, Copy)]
 pub struct Upgrade<'a> {
     /// Where it runs.
@@ -41,59 +43,111 @@ pub struct Upgrade<'a> {
     pub canaries: usize,
 }
 
+/// The UID of each pod, by its name.
+///
+/// # Errors
+/// When there is no pod.
+pub fn pod_uids(host: &dyn Host) -> Result<BTreeMap<String, String>> {
+    let text = |pod: &Value, field| pod["metadata"][field].as_str().map(str::to_owned);
+    let pods = host.pods()?;
+    let uids = pods
+        .iter()
+        .map(|pod| text(pod, "name").zip(text(pod, "uid")));
+    let uids: BTreeMap<_, _> = uids.flatten().collect();
+    ensure!(!uids.is_empty(), "there is no pod");
+    Ok(uids)
+}
+
+/// Runs a named step under client load.
+pub type UnderLoad<'a> = &'a dyn Fn(&str, &dyn Fn() -> Result<()>) -> Result<()>;
+
 impl Upgrade<'_> {
-    /// Runs all steps. `run_under_load` runs one of them under client load.
+    /// Upgrades a resource whose clients stay as they are. `pods` are the [UIDs](pod_uids)
+    /// from before the operator's upgrade.
     ///
     /// # Errors
     /// When a step does not end as it should, or a member lost its volume or its identity.
-    pub fn run(
+    pub fn keep_clients(
         &self,
-        run_under_load: impl Fn(&str, &dyn Fn() -> Result<()>) -> Result<()>,
+        pods: &BTreeMap<String, String>,
+        under_load: UnderLoad<'_>,
     ) -> Result<()> {
         let before = self.volumes()?;
-        run_under_load("the new operator manages the old image", &|| {
-            self.manage_pinned()
+        under_load("the resource is held", &|| self.stay_held(pods))?;
+        let lines = self.lines()?.0;
+        under_load("a canary is rolled back", &|| self.roll_back_canary(&lines))?;
+        under_load("the members move to mutual TLS", &|| self.complete())?;
+        ensure!(!self.clients_use_tls()?, "the clients were moved to TLS");
+        self.expect_volumes(&before)
+    }
+
+    /// Upgrades a resource to the new defaults in one edit. `under_load` is called once its
+    /// clients can use them, while members still restart.
+    ///
+    /// # Errors
+    /// As [`Self::keep_clients`].
+    pub fn accept_defaults(
+        &self,
+        pods: &BTreeMap<String, String>,
+        under_load: UnderLoad<'_>,
+    ) -> Result<()> {
+        let before = self.volumes()?;
+        self.stay_held(pods)?;
+        let mut spec = self.lines()?.1;
+        spec["image"] = json!(self.new_image);
+        self.host.patch(&spec)?;
+        self.wait("the clients are told to use TLS", || self.clients_use_tls())?;
+        under_load("the members stop accepting plaintext", &|| {
+            self.wait_upgraded()
         })?;
-        run_under_load("a canary is rolled back", &|| self.roll_back_canary())?;
-        run_under_load("the upgrade completes", &|| self.complete())?;
-        // Replication would hide a member that could not open its data and was replaced.
-        let after = self.volumes()?;
-        ensure!(
-            before == after,
-            "volumes changed from {before:?} to {after:?}"
-        );
-        Ok(())
+        self.expect_volumes(&before)
     }
 
     fn volumes(&self) -> Result<BTreeSet<String>> {
         Ok(self.host.claims()?.iter().map(identity).collect())
     }
 
-    /// The operator rolls out a change of settings, and replaces a deleted pod, all with the old image.
-    fn manage_pinned(&self) -> Result<()> {
-        let before = self.pod_uids()?;
-        self.host
-            .patch(&json!({ "logging": { "filter": "info,h2=warn" } }))?;
-        self.wait("every pod has the new settings", || {
-            let now = self.pod_uids()?;
-            let is_new = |(name, uid)| now.get(name).is_some_and(|now| now != uid);
-            Ok(before.iter().all(is_new) && self.is_ready()?)
-        })?;
-        let (name, uid) = self
-            .pod_uids()?
-            .pop_first()
-            .context("the resource has no pods")?;
+    /// Replication would hide a member that could not open its data and was replaced.
+    fn expect_volumes(&self, before: &BTreeSet<String>) -> Result<()> {
+        let after = self.volumes()?;
+        ensure!(
+            *before == after,
+            "volumes changed from {before:?} to {after:?}"
+        );
+        Ok(())
+    }
+
+    /// No pod restarts, and a deleted one comes back with the old image.
+    fn stay_held(&self, pods: &BTreeMap<String, String>) -> Result<()> {
+        let is_held = || Ok(self.ready_reason()?.as_deref() == Some(CONSENT_REQUIRED));
+        self.wait("the resource is held, and serves", is_held)?;
+        let mut expected = pods.clone();
+        let (name, uid) = expected.pop_first().context("the resource has no pods")?;
         self.host.delete_pod(&name)?;
         self.wait("the deleted pod is back", || {
-            let is_new = self.pod_uids()?.get(&name).is_some_and(|now| *now != uid);
-            Ok(is_new && self.serving(self.old_image)? == self.members && self.is_ready()?)
-        })
+            let is_new = pod_uids(self.host)?
+                .get(&name)
+                .is_some_and(|now| *now != uid);
+            Ok(is_new && self.serving(self.old_image)? == self.members && is_held()?)
+        })?;
+        let mut found = pod_uids(self.host)?;
+        found.remove(&name);
+        ensure!(
+            found == expected,
+            "pods changed from {expected:?} to {found:?}"
+        );
+        Ok(())
+    }
+
+    fn lines(&self) -> Result<(Value, Value)> {
+        consent_lines(&self.host.resource()?)
     }
 
     /// One member runs the new image and writes to its volume; then the old image must open that volume again.
-    fn roll_back_canary(&self) -> Result<()> {
-        let steps = json!([{ "members": 1, "pause": true }]);
-        let spec = json!({ "image": self.new_image, "rollout": { "steps": steps } });
+    fn roll_back_canary(&self, lines: &Value) -> Result<()> {
+        let mut spec = lines.clone();
+        spec["image"] = json!(self.new_image);
+        spec["rollout"] = json!({ "steps": [{ "members": 1, "pause": true }] });
         self.host.patch(&spec)?;
         self.wait_paused()?;
         self.host.rollout("abort")?;
@@ -106,9 +160,18 @@ impl Upgrade<'_> {
     fn complete(&self) -> Result<()> {
         self.host.rollout("retry")?;
         self.wait_paused()?;
-        self.host.rollout("promote")?;
-        self.wait("every member runs the new image", || {
-            Ok(self.serving(self.new_image)? == self.members && self.is_ready()?)
+        // Each phase of the change to TLS would pause too.
+        self.host.patch(&json!({ "rollout": { "steps": [] } }))?;
+        self.wait_upgraded()
+    }
+
+    fn wait_upgraded(&self) -> Result<()> {
+        self.wait("every member runs the new image with mutual TLS", || {
+            let tls = self.host.resource()?["status"]["tls"].take();
+            Ok(tls["active"].is_object()
+                && tls["phase"].is_null()
+                && self.serving(self.new_image)? == self.members
+                && self.ready_reason()?.as_deref() == Some("AsSpecified"))
         })
     }
 
@@ -122,9 +185,21 @@ impl Upgrade<'_> {
         Ok(self.host.resource()?["status"]["rollout"]["progress"]["phase"].take())
     }
 
-    fn is_ready(&self) -> Result<bool> {
+    fn clients_use_tls(&self) -> Result<bool> {
         let resource = self.host.resource()?;
-        Ok(condition(&resource, "Ready").is_some_and(|(status, ..)| status == "True"))
+        let url = resource["status"]["endpoints"]["client"][0].as_str();
+        let scheme = url
+            .and_then(|it| it.split_once("://"))
+            .context("no endpoint")?
+            .0;
+        Ok(!["http", "redis", "kafka"].contains(&scheme))
+    }
+
+    /// `None` unless it is Ready.
+    fn ready_reason(&self) -> Result<Option<String>> {
+        let resource = self.host.resource()?;
+        let ready = condition(&resource, "Ready").filter(|(status, ..)| *status == "True");
+        Ok(ready.map(|(_, reason, _)| reason.to_owned()))
     }
 
     /// How many pods are ready with this image.
@@ -136,17 +211,6 @@ impl Upgrade<'_> {
                 && pod["metadata"]["deletionTimestamp"].is_null()
         });
         Ok(serving.count())
-    }
-
-    fn pod_uids(&self) -> Result<BTreeMap<String, String>> {
-        let text = |pod: &Value, field| pod["metadata"][field].as_str().map(str::to_owned);
-        let pods = self.host.pods()?;
-        let uids = pods
-            .iter()
-            .map(|pod| text(pod, "name").zip(text(pod, "uid")));
-        let uids: BTreeMap<_, _> = uids.flatten().collect();
-        ensure!(!uids.is_empty(), "there is no pod");
-        Ok(uids)
     }
 
     fn wait(&self, what: &str, holds: impl Fn() -> Result<bool>) -> Result<()> {
