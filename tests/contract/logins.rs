@@ -89,9 +89,11 @@ fn http(listener: &Listener, password: Option<&str>) -> Result<bool> {
     let mut options = vec!["-w", "\n%{http_code}"];
     options.extend(password.into_iter().flat_map(|it| ["--oauth2-bearer", it]));
     let output = listener.curl("/unknown", &options, None)?;
-    match output.stdout.rsplit(|byte| *byte == b'\n').next() {
-        Some(b"404") => Ok(true),
-        Some(b"401") => Ok(false),
+    match String::from_utf8_lossy(&output.stdout).rsplit_once('\n') {
+        Some((_, "404")) => Ok(true),
+        Some((_, "401")) => Ok(false),
+        // A CommitLog takes no password in plaintext.
+        Some((body, "403")) if body.contains("accepted only over TLS") => Ok(false),
         _ => bail!("{output:?}"),
     }
 }

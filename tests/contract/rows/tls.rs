@@ -210,7 +210,8 @@ fn wait_for_message(store: Resource<'_>, text: &str) -> Result<()> {
 
 fn check_plaintext_status(store: Resource<'_>, is_open: bool) -> Result<()> {
     let status = store.get()?["status"].take();
-    ensure!(status["insecure"] == is_open, "{status}");
+    // The peer and admin ports keep their mutual TLS throughout.
+    ensure!(status["insecure"] == false, "{status}");
     ensure!(
         store.expect("PlaintextAccess", "True").is_ok() == is_open,
         "{status}"
