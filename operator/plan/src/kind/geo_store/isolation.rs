@@ -7,7 +7,7 @@ use quorate_wire::geo_store::GeoStoreMemberStatus;
 use serde_json::Value;
 
 use super::regions::regions;
-use crate::Deletion;
+use crate::Impact;
 use crate::pool::View;
 
 /// Whether the topology lets members move keys.
@@ -88,17 +88,17 @@ pub(super) fn convert_recorded_spec(spec: &mut Value) {
 }
 
 /// The edits after which the members refuse commands that they ran before.
-pub(super) fn new_refusals(old: &GeoStoreSpec, new: &GeoStoreSpec) -> Vec<Deletion> {
+pub(super) fn new_refusals(old: &GeoStoreSpec, new: &GeoStoreSpec) -> Vec<Impact> {
     let mut refusals = Vec::new();
     if !old.has_strict_isolation() && new.has_strict_isolation() {
         let effect = "Redis requests that cannot run isolated on one member are refused";
         refusals
-            .push(Deletion::of_defaulted("spec.strictIsolation", effect).with_values(false, true));
+            .push(Impact::of_defaulted("spec.strictIsolation", effect).with_values(false, true));
     }
     if old.allows_multiple_winners() && !new.allows_multiple_winners() {
         let effect = "a store with several members refuses SET NX, WATCH, pops and other requests that promise one winner";
         refusals.push(
-            Deletion::of_defaulted("spec.allowMultipleWinners", effect).with_values(true, false),
+            Impact::of_defaulted("spec.allowMultipleWinners", effect).with_values(true, false),
         );
     }
     refusals

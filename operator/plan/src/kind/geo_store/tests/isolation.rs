@@ -96,6 +96,6 @@ fn members_refuse_by_default_what_a_store_of_an_earlier_release_keeps_running() 
     assert_eq!(refusals(&new), [true, true]);
     GeoStores::convert_recorded_spec(&mut old.resource["spec"]);
     assert_eq!(refusals(&old), [false, false]);
-    let edit = GeoStores::deletions(&parse(old.resource), &parse(new.resource));
+    let edit = GeoStores::impacts(&parse(old.resource), &parse(new.resource));
     assert_eq!(edit.len(), 2, "{edit:?}");
 }
