@@ -19,6 +19,8 @@ use crate::codec::{Malformed, Reader};
 
 const FILE: &str = "counters";
 const TEMP_FILE: &str = "counters.tmp";
+const KEYS_FILE: &str = "counter-keys";
+const KEYS_TEMP_FILE: &str = "counter-keys.tmp";
 const HEADER: [u8; 12] = *b"QUORATEC\0\0\0\x01";
 
 /// The checkpoint file on a disk.
@@ -70,6 +72,32 @@ impl Checkpoint {
             self.0.rename(next, path)?;
         }
         self.0.sync_dir(Path::new(""))
+    }
+
+    /// Atomically replaces the second file, in which a standalone member keeps what its counters' keys derive from. Blocks.
+    ///
+    /// # Errors
+    /// The disk fails. The previous file stays intact.
+    pub fn write_key_inputs(&self, content: &[u8]) -> io::Result<()> {
+        let next = Path::new(KEYS_TEMP_FILE);
+        self.0.remove(next)?;
+        let mut file = self.0.create(next)?;
+        file.write_at(0, content)?;
+        file.sync()?;
+        self.0.rename(next, Path::new(KEYS_FILE))?;
+        self.0.sync_dir(Path::new(""))
+    }
+
+    /// The content from [`Self::write_key_inputs`], if there is any. Blocks.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn read_key_inputs(&self) -> io::Result<Option<Vec<u8>>> {
+        match self.0.open(Path::new(KEYS_FILE)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(error),
+            Ok(file) => file.read_vec(0, file.len()? as usize).map(Some),
+        }
     }
 
     /// Passes each stored chunk and its snapshot time to `take`. Returns whether there was any. Blocks.

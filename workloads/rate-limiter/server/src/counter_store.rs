@@ -1,6 +1,7 @@
 //! A RateLimiter member's counter table behind a lock, with the clock that drives it.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -156,11 +157,28 @@ impl CounterStore {
 
     /// Snapshots the long-window counters in batches, each with its time.
     pub fn snapshots(&self) -> impl Iterator<Item = (Micros, Vec<u8>)> {
+        self.encode(Counters::snapshot)
+    }
+
+    /// The same for [`Counters::standalone_snapshot`].
+    pub fn standalone_snapshots(&self) -> impl Iterator<Item = (Micros, Vec<u8>)> {
+        self.encode(Counters::standalone_snapshot)
+    }
+
+    fn encode(
+        &self,
+        snapshot: fn(&mut Counters, Range<usize>, Micros) -> Vec<u8>,
+    ) -> impl Iterator<Item = (Micros, Vec<u8>)> {
         let places = (0..).step_by(4 * BATCH_SIZE);
-        places.map_while(|from| {
+        places.map_while(move |from| {
             let (mut counters, now) = (self.counters(), self.clock.now());
             let is_there = from < counters.len();
-            is_there.then(|| (now, counters.snapshot(from..from + 4 * BATCH_SIZE, now)))
+            is_there.then(|| {
+                (
+                    now,
+                    snapshot(&mut counters, from..from + 4 * BATCH_SIZE, now),
+                )
+            })
         })
     }
 

@@ -15,6 +15,7 @@ mod errors;
 mod grpc;
 mod headers;
 mod http;
+mod key_inputs;
 mod limited_keys;
 mod limiter;
 mod member;

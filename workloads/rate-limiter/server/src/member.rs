@@ -1,19 +1,26 @@
 //! Starts and stops a RateLimiter member (one server instance): its rules, counters, listeners and cluster tasks.
 
 use std::future::pending;
+use std::path::Path;
 use std::sync::Arc;
 
+use anyhow::Context;
 use futures::future::OptionFuture;
 use quorate_member_runtime::Member;
 use quorate_member_runtime::metadata::MetadataGroup;
 use quorate_member_runtime::volume::DEFAULT_RESERVE_BYTES;
-use quorate_rate_limiter_core::ring;
+use quorate_rate_limiter_core::{Checkpoint, ring};
 use quorate_server_base::required_task::required;
 use quorate_server_base::watched_file::WatchedFile;
+use quorate_store::RealFs;
+use quorate_wire::rate_limiter::RuleSet;
+use tokio::task::spawn_blocking;
 
 use crate::admission::{AdmissionMetrics, Services};
+use crate::checkpointer::{self, Checkpointer};
 use crate::clients::ClientListeners;
 use crate::counter_store::CounterStore;
+use crate::key_inputs::KeyInputs;
 use crate::limiter::{self, Limiter};
 use crate::metrics::Metrics;
 use crate::rule_store::{self, RuleStore};
@@ -33,18 +40,29 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     let health = member.bind_health().await?;
 
     let metrics = Metrics::new(&member.registry)?;
-    let secret = match is_standalone {
-        true => (fastrand::u64(..), fastrand::u64(..)),
-        false => ring::secret(&settings.common.cluster),
+    let store = Arc::new(CounterStore::new(settings.max_counters));
+    let (rules, checkpointer) = match &settings.data_dir {
+        _ if !is_standalone => {
+            let secret = ring::secret(&settings.common.cluster);
+            let rules = RuleStore::new(rules, secret, metrics.clone());
+            (Arc::new(rules), None)
+        }
+        Some(dir) => {
+            let (rules, checkpointer) = restore(dir, rules, &store, metrics.clone()).await?;
+            (rules, Some(checkpointer))
+        }
+        None => {
+            let inputs = KeyInputs::new(rules.clone());
+            let rules = RuleStore::with_key_inputs(rules, inputs, metrics.clone());
+            (Arc::new(rules), None)
+        }
     };
-    let rules = Arc::new(RuleStore::new(rules, secret, metrics.clone()));
     if let Some(file) = settings.rules_file.clone().map(WatchedFile::new) {
         tokio::spawn(required(
             "rules reload",
             rule_store::watch(Arc::clone(&rules), file, is_standalone),
         ));
     }
-    let store = Arc::new(CounterStore::new(settings.max_counters));
     let (cluster, group) = match is_standalone {
         true => (None, None),
         false => Some(peers::start(&member, &settings, &store, &rules).await?).unzip(),
@@ -94,8 +112,31 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
             drained.unwrap_or(Ok(()))
         };
         member.serve(leave, pending()).await?;
-        OptionFuture::from(cluster.as_ref().map(|it| it.checkpointer.save())).await;
+        let in_cluster = cluster.as_ref().map(|it| &it.checkpointer);
+        OptionFuture::from(in_cluster.or(checkpointer.as_ref()).map(Checkpointer::save)).await;
         Ok(())
     };
     MetadataGroup::run_until(group, served).await
+}
+
+/// Restores a standalone member's counters from its volume, and starts to checkpoint them.
+async fn restore(
+    data_dir: &Path,
+    set: RuleSet,
+    store: &Arc<CounterStore>,
+    metrics: Metrics,
+) -> anyhow::Result<(Arc<RuleStore>, Arc<Checkpointer>)> {
+    let file = Checkpoint::new(Arc::new(RealFs::open(data_dir).context("data-dir")?));
+    let store = Arc::clone(store);
+    let (rules, checkpointer) = spawn_blocking(move || {
+        let inputs = KeyInputs::restore(&file, set.clone());
+        let rules = Arc::new(RuleStore::with_key_inputs(set, inputs, metrics));
+        let checkpointer = Checkpointer::standalone(file, store, Arc::clone(&rules));
+        checkpointer.restore();
+        (rules, Arc::new(checkpointer))
+    })
+    .await?;
+    let run = checkpointer::run(Arc::clone(&checkpointer));
+    tokio::spawn(required("checkpoints", run));
+    Ok((rules, checkpointer))
 }

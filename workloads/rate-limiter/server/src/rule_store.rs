@@ -13,6 +13,7 @@ use quorate_rate_limiter_core::{Rules, Sharing};
 use quorate_server_base::watched_file::WatchedFile;
 use quorate_wire::rate_limiter::{Backpressure, RuleSet};
 
+use crate::key_inputs::KeyInputs;
 use crate::metrics::{Metrics, RuleMetrics};
 use crate::policy::{self, OverrideSnapshot, OverrideWriter};
 use crate::rules_record::RulesRecord;
@@ -87,7 +88,14 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl RuleStore {
     /// Creates a store with the initial rules.
     pub fn new(set: RuleSet, secret: (u64, u64), metrics: Metrics) -> Self {
-        let snapshot = compile_snapshot(set.clone().into(), (0, Arc::default()), secret, &metrics);
+        let rules = set.clone().into();
+        Self::with_key_inputs(set, KeyInputs { secret, rules }, metrics)
+    }
+
+    /// The same, with the original limits that `inputs` has for these rules.
+    pub fn with_key_inputs(set: RuleSet, inputs: KeyInputs, metrics: Metrics) -> Self {
+        let KeyInputs { secret, rules } = inputs;
+        let snapshot = compile_snapshot(rules, (0, Arc::default()), secret, &metrics);
         Self {
             secret,
             metrics,
@@ -104,6 +112,14 @@ impl RuleStore {
     pub fn snapshot(&self) -> Arc<RuleSnapshot> {
         let snapshot = self.current.read().unwrap_or_else(PoisonError::into_inner);
         Arc::clone(&snapshot)
+    }
+
+    /// What the current counter keys derive from.
+    pub fn key_inputs(&self) -> KeyInputs {
+        KeyInputs {
+            secret: self.secret,
+            rules: self.snapshot().record.clone(),
+        }
     }
 
     /// Standalone mode: activates these rules if they are newer than the current ones.

@@ -28,7 +28,7 @@ pub struct MemberSettings {
     /// Port for forwarded requests, leases and gossip between members
     #[arg(long, default_value_t = 7074)]
     pub bus_port: u16,
-    /// Directory for Raft state and for checkpoints of counters with windows longer than an hour
+    /// Directory for Raft state and for checkpoints of counters with long windows
     #[arg(long)]
     pub data_dir: Option<PathBuf>,
     /// File with the password that clients must send; reloaded when it changes

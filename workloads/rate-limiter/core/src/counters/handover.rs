@@ -193,12 +193,30 @@ impl Counters {
 
     /// Encodes the live, non-gossip long-window counters in `indexes` for [`Counters::restore`]. They stay here.
     pub fn snapshot(&mut self, indexes: Range<usize>, now: Micros) -> Vec<u8> {
+        self.encode(indexes, now, |entry| is_replicated_key(entry.key))
+    }
+
+    /// Like [`Self::snapshot`], with every other counter that lasts for over a minute. Restoring those is not idempotent, so it
+    /// is for a member that has the only copy.
+    pub fn standalone_snapshot(&mut self, indexes: Range<usize>, now: Micros) -> Vec<u8> {
+        const MINUTE: Micros = 60_000_000;
+        self.encode(indexes, now, |entry| {
+            is_replicated_key(entry.key) || entry.expires_at > now + MINUTE
+        })
+    }
+
+    fn encode(
+        &mut self,
+        indexes: Range<usize>,
+        now: Micros,
+        includes: impl Fn(&Entry) -> bool,
+    ) -> Vec<u8> {
         self.advance(now);
         let (now, mut chunk) = (self.now, Vec::new());
         let indexes = indexes.start..indexes.end.min(self.entries.len());
         let entries = self.entries.get(indexes).unwrap_or_default().iter();
-        let long = entries.filter(|entry| is_replicated_key(entry.key) && entry.shard_key != 0);
-        for entry in long.filter(|entry| entry.expires_at > now) {
+        let included = entries.filter(|entry| includes(entry) && entry.shard_key != 0);
+        for entry in included.filter(|entry| entry.expires_at > now) {
             entry.put(now, &mut chunk);
         }
         chunk
