@@ -39,6 +39,10 @@ pub struct CacheMemberStatus {
     /// The latest loss of each shard that has had one. Releases before 0.6.0 report none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub shard_losses: Vec<ShardLossReport>,
+    /// The latest unplanned failover of each shard that this member's controller has decided with `acknowledge: Primary`.
+    /// `members` is the failed primary, and `source` its successor.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub lossy_failovers: Vec<ShardLossReport>,
     /// How many keys it holds.
     pub keys: u64,
     /// Memory used, including overhead, in bytes.

@@ -15,7 +15,7 @@ use quorate_wire::{
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::cluster::{Cluster, NodeStatus, layout_status};
+use crate::cluster::{Cluster, LossyFailovers, NodeStatus, layout_status};
 use crate::data::Report;
 use crate::persistence::Persistence;
 use crate::progress::StartupProgress;
@@ -41,6 +41,7 @@ pub struct CacheStatusSource {
 struct ClusterStatus {
     group: GroupStatusSource,
     node_status: watch::Receiver<NodeStatus>,
+    lossy_failovers: watch::Receiver<LossyFailovers>,
     /// Whether it is a Raft voter.
     is_voter: bool,
 }
@@ -58,6 +59,7 @@ impl CacheStatusSource {
         let cluster = metadata.map(|metadata| ClusterStatus {
             group: metadata.group.status_source(stop.clone()),
             node_status: metadata.node_status.clone(),
+            lossy_failovers: metadata.lossy_failovers.clone(),
             is_voter: metadata.is_voter,
         });
         Self {
@@ -86,6 +88,7 @@ impl StatusSource for CacheStatusSource {
                 own.layout = Some(layout_status(&cluster.node_status.borrow().map));
                 // Read after the role, so that a new primary is never reported without its loss.
                 own.shard_losses = cluster.shard_losses();
+                own.lossy_failovers = cluster.lossy_failovers();
                 let mut status = cluster.group.status();
                 status.problems.extend(cluster.recovery_problem());
                 let copied_bytes = self.reports.borrow().copied_bytes;
@@ -197,6 +200,19 @@ impl ClusterStatus {
                 epoch: loss.epoch,
                 members: loss.members.iter().map(ToString::to_string).collect(),
                 source: loss.source.as_ref().map(ToString::to_string),
+            })
+            .collect()
+    }
+
+    fn lossy_failovers(&self) -> Vec<ShardLossReport> {
+        let failovers = self.lossy_failovers.borrow();
+        failovers
+            .iter()
+            .map(|(shard, failover)| ShardLossReport {
+                shard: *shard,
+                epoch: failover.epoch,
+                members: vec![failover.from.to_string()],
+                source: Some(failover.to.name.to_string()),
             })
             .collect()
     }

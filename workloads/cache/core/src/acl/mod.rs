@@ -139,7 +139,8 @@ impl Acl {
                 (first, _) if first.is_none_or(|word| word.starts_with('#')) => continue,
                 (Some("user"), Some(DEFAULT_USER)) if self.password_user.is_some() => {
                     return Err(format!(
-                        "line {number}: spec.auth defines the default user already"
+                        "line {number}: spec.auth defines the default user already, by default with a generated password: \
+                         remove this line, or set auth: {{anonymous: true}} to let this file define it"
                     ));
                 }
                 (Some("user"), Some(name)) if !users.contains_key(name) => name,

@@ -61,7 +61,7 @@ pub use wire::Malformed;
 
 /// The controller, with its inputs and effects.
 pub mod control {
-    pub use super::controller::{Controller, Effect, Event, Input};
+    pub use super::controller::{Controller, Effect, Event, Input, LossyFailover};
 }
 
 /// The node, with its inputs and effects.

@@ -9,6 +9,7 @@ pub mod forwarder;
 mod node_driver;
 mod primary_tracker;
 mod relay;
+mod reporting_controller;
 pub mod sentinel;
 
 use std::sync::Arc;
@@ -31,11 +32,13 @@ pub use admin::{layout_status, table as admin_table};
 pub use clock::Clock;
 pub use node_driver::{NodeDriver, NodeStatus};
 pub use primary_tracker::primary_of;
+pub use reporting_controller::LossyFailovers;
 
 use crate::settings::{MemberSettings, Mode};
 use admin::AdminApi;
 use forwarder::Forwarder;
 use primary_tracker::PrimaryTracker;
+use reporting_controller::ReportingController;
 
 /// What the data thread and the bus thread need to run a cluster node.
 pub struct ClusterContext {
@@ -89,6 +92,7 @@ pub struct Cluster {
     pub admin_routes: axum::Router,
     pub group: MetadataGroup<MapStateMachine>,
     pub node_status: watch::Receiver<NodeStatus>,
+    pub lossy_failovers: watch::Receiver<LossyFailovers>,
     /// Whether this member is a Raft voter.
     pub is_voter: bool,
 }
@@ -114,8 +118,12 @@ pub async fn start(
     let is_voter = cluster.group.contains(&name);
     let (requests, events) = mpsc::channel(QUEUE_CAPACITY);
     let (outbox, responses) = mpsc::channel(QUEUE_CAPACITY);
+    let (failover_sender, lossy_failovers) = watch::channel(LossyFailovers::new());
     if is_voter {
-        let controller = Controller::new(id.clone(), cluster.clone(), clock.now());
+        let controller = ReportingController {
+            controller: Controller::new(id.clone(), cluster.clone(), clock.now()),
+            lossy_failovers: failover_sender,
+        };
         group.spawn_controller(
             controller,
             move || clock.now(),
@@ -164,6 +172,7 @@ pub async fn start(
         admin_routes: group.admin_routes().merge(admin_api.routes()),
         group,
         node_status: status_receiver,
+        lossy_failovers,
         is_voter,
     };
     Ok((context, cluster))

@@ -132,6 +132,7 @@ impl Report {
             layout: None,
             data_id: None,
             shard_losses: Vec::new(),
+            lossy_failovers: Vec::new(),
             keys: self.keys,
             used_bytes: self.memory.used(),
             budget_bytes: self.memory.budget,

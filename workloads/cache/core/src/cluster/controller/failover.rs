@@ -4,9 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::{ActiveEpoch, Controller, Effect, send_response};
+use super::{ActiveEpoch, Controller, Effect, LossyFailover, send_response};
 use crate::cluster::bus::{ControllerResponse, Position};
 use crate::cluster::map::{ClusterMap, Command, ProcessId, Shard, ordinal};
+use crate::cluster::settings::Acknowledge;
 use crate::planted::planted;
 
 /// Lease and failover state in the current controller epoch.
@@ -107,6 +108,7 @@ impl Controller {
                 commands.extend(recovery);
             } else if let Some(to) = self.best_candidate(number, since, now) {
                 self.failover.promoting.insert(number);
+                self.record_if_lossy(number, state, &to);
                 commands.push(Command::Promote {
                     controller_epoch: active_epoch.epoch,
                     shard: number,
@@ -117,6 +119,24 @@ impl Controller {
                 commands.extend(self.remove_empty_candidates(number, state, since));
             }
         }
+    }
+
+    /// A primary resigns only once its replicas have every write.
+    fn record_if_lossy(&mut self, number: u32, state: &Shard, to: &ProcessId) {
+        let is_lossy = self.settings.acknowledge == Acknowledge::Primary
+            && !self.failover.resigned.contains(&(number, state.epoch));
+        let proposed = &mut self.lossy_failovers.proposed;
+        match state.primary.as_ref().filter(|_| is_lossy) {
+            Some(from) => {
+                let failover = LossyFailover {
+                    epoch: state.epoch + 1,
+                    from: from.name.clone(),
+                    to: to.clone(),
+                };
+                proposed.insert(number, failover)
+            }
+            None => proposed.remove(&number),
+        };
     }
 
     /// Removes the candidates from the in-sync set if none has data and the primary has restarted, so that the shard can recover.

@@ -5,6 +5,7 @@
 //! At most one proposal is in flight.
 
 mod failover;
+mod lossy_failovers;
 mod placement;
 mod rebalance;
 mod recovery;
@@ -20,7 +21,10 @@ use std::time::Duration;
 use quorate_multi_raft_core::FIRST_LEVEL;
 use quorate_multi_raft_core::metadata::{self, Outcome};
 
+pub use lossy_failovers::LossyFailover;
+
 use self::failover::Failover;
+use self::lossy_failovers::LossyFailovers;
 use super::bus::{ControllerRequest, ControllerResponse, Message, Position};
 use super::map::{ClusterMap, Command, Layout, MapStateMachine, Member, Name, ProcessId, Role};
 use super::settings::Settings;
@@ -91,6 +95,7 @@ pub struct Controller {
     /// The counter for read rounds and proposal tickets.
     last_number: u64,
     failover: Failover,
+    lossy_failovers: LossyFailovers,
     next_tick: Duration,
 }
 
@@ -157,6 +162,7 @@ impl Controller {
             applied_version: 0,
             last_number: 0,
             failover: Failover::default(),
+            lossy_failovers: LossyFailovers::default(),
             next_tick: now,
         }
     }
@@ -164,6 +170,11 @@ impl Controller {
     /// Whether this is the active controller, as far as it knows.
     pub fn is_active(&self) -> bool {
         self.is_leader() && self.active_epoch.is_some()
+    }
+
+    /// The latest lossy failover that this controller has decided, by shard.
+    pub fn lossy_failovers(&self) -> &BTreeMap<u32, LossyFailover> {
+        &self.lossy_failovers.applied
     }
 
     fn is_leader(&self) -> bool {
@@ -214,6 +225,7 @@ impl Controller {
             self.failover = Failover::default();
         }
         self.failover.update_map(&before, &self.map, now);
+        self.lossy_failovers.update_map(&self.map);
         if self.is_active() {
             for name in self.map.nodes.keys() {
                 let map = self.map.clone();

@@ -7,7 +7,7 @@ use quorate_multi_raft_core::metadata::Controller as _;
 use super::*;
 use crate::cluster::FEATURE_LEVEL;
 use crate::cluster::map::{DataLoss, Endpoint};
-use crate::cluster::settings::Settings;
+use crate::cluster::settings::{Acknowledge, Settings};
 
 struct Fixture {
     controller: Controller,
@@ -258,6 +258,37 @@ fn a_resignation_fails_over_immediately() {
     fixture.request("a", ControllerRequest::Resign { shard: 0, epoch: 1 });
     fixture.renew("b");
     assert_eq!(fixture.primary(), Some("b"));
+}
+
+#[test]
+fn a_failover_is_lossy_unless_the_primary_resigned_or_waited_for_its_replicas() {
+    for (acknowledge, resigns, is_lossy) in [
+        (Acknowledge::Primary, false, true),
+        (Acknowledge::Primary, true, false),
+        (Acknowledge::Replica, false, false),
+    ] {
+        let mut fixture = Fixture::new();
+        fixture.controller.settings.acknowledge = acknowledge;
+        fixture.both_in_sync();
+        fixture.renew("a");
+        if resigns {
+            fixture.request("a", ControllerRequest::Resign { shard: 0, epoch: 1 });
+        } else {
+            fixture.wait(LEASE * 2);
+        }
+        assert!(fixture.controller.lossy_failovers().is_empty());
+        fixture.renew("b");
+        assert_eq!(fixture.primary(), Some("b"));
+        let expected = LossyFailover {
+            epoch: 2,
+            from: "a".into(),
+            to: id("b"),
+        };
+        assert_eq!(
+            fixture.controller.lossy_failovers().get(&0),
+            is_lossy.then_some(&expected)
+        );
+    }
 }
 
 #[test]
