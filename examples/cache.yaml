@@ -1,4 +1,4 @@
-# An in-memory cache of one member that speaks the Redis protocol.
+# An in-memory store of one member that speaks the Redis protocol, and keeps its keys over a restart.
 #
 #   quorate example cache | quorate up -f -       on this machine
 #   quorate example cache | kubectl apply -f -    on Kubernetes, with the operator running
@@ -10,26 +10,28 @@ metadata:
   name: demo
   namespace: default
 spec:
-  # The memory limit of each member, including overhead. Keys are evicted when it is reached.
+  # The memory limit of each member, including overhead.
   memory: 256Mi
 
-  # Standalone members are independent, for clients that shard keys themselves (`quorate scale cache demo --replicas 3`).
-  # With mode Cluster they form one Redis Cluster: 3 shards with one replica each are 6 members.
-  # With mode Replicated and `replicas: 2`, a primary and its replicas look like one server: see docs/kinds/cache/replicated.md.
+  # Writes are refused at that limit. For values that you can recompute, evict instead, with `eviction: S3Fifo`, or Lru, Lfu,
+  # Arc or Sieve.
+  #eviction: NoEviction
+
+  # The keys are kept in snapshots and a log, on a volume that is sized from `memory`: see docs/kinds/cache/persistence.md.
+  # With `persistence: {enabled: false}` the cache is volatile, and a restart empties it.
+  #storage:
+  #  retention:
+  #    whenDeleted: Retain
+  #    whenScaled: Retain
+
+  # With mode Replicated, a primary and two replicas look like one server: see docs/kinds/cache/replicated.md.
+  # With mode Cluster they form a Redis Cluster, in which each shard has a primary and two replicas.
+  # With `sharding: Client`, standalone shards are independent caches without a shared address, and clients choose the member.
   #mode: Standalone
   #shards: 1
-  #replicas: 1
-  #replication:
-  #  acknowledge: Primary
-  # State all three values or none. Once storage is present, its omitted fields default to 10Gi and Retain.
-  #storage:
-  #  size: 1Gi
-  #  retention:
-  #    whenDeleted: Delete
-  #    whenScaled: Delete
 
-  # Or Lru, Lfu, Arc, Sieve. NoEviction refuses writes instead, for queues and locks.
-  #eviction: S3Fifo
+  # A write waits for the replicas, if there are any. With `acknowledge: Primary` it does not, and a failover can lose it.
+  #replication: {}
 
   # Shortens each TTL randomly by up to this percentage, so that keys written together do not expire together.
   #ttlJitterPercent: 0
@@ -37,7 +39,7 @@ spec:
   # Requests per second from which the metrics count a key as hot.
   #hotKeyRequests: 1000
 
-  # The image (`image: registry.example.com/quorate:0.6.0`) defaults to the operator's, or on this machine to the `quorate-cache`
+  # The image (`image: registry.example.com/quorate:0.7.0`) defaults to the operator's, or on this machine to the `quorate-cache`
   # next to `quorate`.
 
   # Memory is raised to what a full member needs.
@@ -54,10 +56,11 @@ spec:
   #  maxOutputBytes: 67108864
 
   # A hash, list, set, sorted set or stream may fill the memory, unless `limits.maxCollectionBytes` is set.
-  # With `auth: {secretName: NAME}` clients need that Secret's password. With `tls: {issuer: Operator}` they use TLS.
+  # Clients use TLS and the generated password in the Secret demo-che-auth. `quorate connect` supplies both.
+  # The opt-outs are `auth: {anonymous: true}` and `tls: {clients: Plaintext}`.
   # docs/kinds/cache/compatibility.md describes `notifyKeyspaceEvents`, and caching.md beside it `origins` (read-through).
   # docs/kinds/cache/operations.md describes `acl` (users) and `tier` (a disk tier).
-  # docs/kinds/cache/persistence.md describes `persistence` (snapshots, a log and backups).
+  # docs/kinds/cache/persistence.md describes `backup`.
 
   #service:
   #  type: ClusterIP

@@ -33,12 +33,12 @@ spec:
   # the full limit.
   #mode: Standalone
   #replicas: 1
-  # State all three values or none. Once storage is present, its omitted fields default to 10Gi and Retain.
+
+  # Each member keeps the counters of long windows on a volume, unless you set `persistence: {enabled: false}`.
   #storage:
-  #  size: 1Gi
   #  retention:
-  #    whenDeleted: Delete
-  #    whenScaled: Delete
+  #    whenDeleted: Retain
+  #    whenScaled: Retain
 
   # With `backpressure: {services: [{name: shop}]}` members learn how much a service can take, and shed the rest: see
   # docs/kinds/rate-limiter/backpressure.md. `policyApi: {secretName: NAME}` lets an administrator override a tenant's limit.
@@ -46,7 +46,7 @@ spec:
   # If true, Envoy adds the headers RateLimit and RateLimit-Policy to its responses.
   #responseHeaders: false
 
-  # The image (`image: registry.example.com/quorate:0.6.0`) defaults to the operator's, or on this machine to the
+  # The image (`image: registry.example.com/quorate:0.7.0`) defaults to the operator's, or on this machine to the
   # `quorate-rate-limiter` next to `quorate`.
 
   # Memory is raised to what the counters need.
@@ -62,11 +62,8 @@ spec:
   #  maxPendingRequests: 10000
   #  maxPendingBytes: 67108864
 
-  # With `tls: {issuer: Operator}` clients speak TLS, and with `auth: {secretName: NAME}` they must give its `password`.
-
-  # Plain HTTP requests must name a Service or pod of this resource, an IP address, localhost or a host in this list, such as
-  # that of an Ingress. This prevents DNS rebinding. Without the field, every host is accepted.
-  allowedHosts: []
+  # Clients use TLS and the generated password in the Secret demo-rlm-auth. `quorate connect` supplies both.
+  # The opt-outs are `auth: {anonymous: true}` and `tls: {clients: Plaintext}`.
 
   #service:
   #  type: ClusterIP

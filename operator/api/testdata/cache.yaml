@@ -7,7 +7,16 @@
 - case: one large member
   spec: { mode: Standalone, shards: 1, memory: 16Gi, eviction: Lru }
 - case: members for a ring of the clients' own
-  spec: { shards: 9, memory: 1.5Gi }
+  spec: { shards: 9, sharding: Client, memory: 1.5Gi }
+- case: a volatile cache that evicts
+  spec: { persistence: { enabled: false }, eviction: S3Fifo }
+- case: a primary with the default replicas
+  spec: { mode: Replicated, persistence: { appendFsync: Always } }
+- case: a cache from before 0.7.0 that stays volatile
+  old: {}
+  spec: { persistence: { enabled: false } }
+- case: a tier that is larger than memory
+  spec: { tier: { size: 100Gi }, eviction: S3Fifo }
 - case: the least memory, with values that fit it
   spec: { memory: 32Mi, limits: { maxValueBytes: 1048576 } }
 - case: a limit that leaves room for a full member
@@ -28,7 +37,7 @@
   spec: { mode: Cluster, shards: 3, replicas: 1, replication: { acknowledge: Replica } }
 - case: more members that are each by themselves
   old: { shards: 1 }
-  spec: { shards: 4 }
+  spec: { shards: 4, sharding: Client }
 - case: more shards of a cluster, with more replicas
   old: { mode: Cluster, shards: 3 }
   spec: { mode: Cluster, shards: 4, replicas: 2 }
@@ -36,11 +45,11 @@
   old: { mode: Cluster, shards: 3 }
   spec: { mode: Cluster, shards: 2 }
 - case: persistence added to a cache without a volume
-  old: {}
+  old: { persistence: { enabled: false } }
   spec: { persistence: { appendFsync: Always } }
 - case: persistence and backups added to a cluster
-  old: { mode: Cluster, shards: 3 }
-  spec: { mode: Cluster, shards: 3, persistence: {}, backup: { volume: { claimName: backups } } }
+  old: { mode: Cluster, shards: 3, persistence: { enabled: false } }
+  spec: { mode: Cluster, shards: 3, backup: { volume: { claimName: backups } } }
 - case: a standalone cache that gets replicas
   old: { persistence: {} }
   spec: { mode: Replicated, replicas: 2, persistence: { appendFsync: Always }, replication: { acknowledge: Replica } }
@@ -63,8 +72,18 @@
 - case: no shards
   spec: { shards: 0 }
   error: shards must be 1 to 100
+- case: independent shards behind one address
+  spec: { shards: 3 }
+  error: "add sharding: Client"
+- case: the same, by scaling
+  old: {}
+  spec: { shards: 3 }
+  error: "add sharding: Client"
+- case: sharding by the clients of a cluster
+  spec: { mode: Cluster, shards: 3, sharding: Client }
+  error: sharding is for mode Standalone
 - case: too many shards
-  spec: { shards: 101 }
+  spec: { shards: 101, sharding: Client }
   error: shards must be 1 to 100
 - case: keys that are hot though nobody asks for them
   spec: { hotKeyRequests: 0 }
@@ -82,25 +101,25 @@
   spec: { mode: Cluster, shards: 3, replicas: 0, replication: { acknowledge: Replica } }
   error: replication.acknowledge can be Replica only with replicas
 - case: replicas of members that are each by themselves
-  spec: { shards: 3, replicas: 2 }
+  spec: { replicas: 2 }
   error: replicas and replication are for mode Cluster
 - case: replicas that acknowledge, of members that are each by themselves
   spec: { replication: { acknowledge: Replica } }
   error: replicas and replication are for mode Cluster
 - case: another mode
-  old: { shards: 3 }
+  old: { shards: 3, sharding: Client }
   spec: { mode: Cluster, shards: 3 }
   error: mode cannot change
 - case: so few shards that one member would end the majority
   old: { mode: Cluster, shards: 3 }
-  spec: { mode: Cluster, shards: 1 }
+  spec: { mode: Cluster, shards: 1, replicas: 1 }
   error: shards times (1 + replicas) must be at least 3
 - case: a cluster that is to speak TLS from now on
   old: { mode: Cluster, shards: 3 }
   spec: { mode: Cluster, shards: 3, tls: { secretName: certificates } }
 - case: a volume that is smaller
-  old: { mode: Cluster, shards: 3 }
-  spec: { mode: Cluster, shards: 3, storage: { size: 512Mi } }
+  old: { mode: Cluster, shards: 3, storage: { size: 4Gi } }
+  spec: { mode: Cluster, shards: 3, storage: { size: 2Gi } }
   error: storage.size can only grow
 - case: memory below the floor
   spec: { memory: 31Mi, limits: { maxValueBytes: 1048576 } }
@@ -132,28 +151,34 @@
   spec: { slo: { classes: { read: { withinMs: 5 } } } }
   error: slo.classes must be command
 - case: a tier that is too small
-  spec: { tier: { size: 1Mi } }
+  spec: { tier: { size: 1Mi }, eviction: S3Fifo }
   error: tier.size must be a quantity of at least 16Mi
 - case: a tier without eviction
-  spec: { tier: { size: 64Mi }, eviction: NoEviction }
+  spec: { tier: { size: 64Mi } }
   error: tier holds evicted values
 - case: a tier with eviction by TTL
   spec: { tier: { size: 64Mi }, eviction: VolatileTtl }
   error: eviction VolatileTtl moves no values to the tier
 - case: the volume of a standalone cache removed
-  old: { tier: { size: 64Mi } }
-  spec: {}
+  old: { tier: { size: 64Mi }, eviction: S3Fifo }
+  spec: { persistence: { enabled: false } }
   error: tier or persistence must stay
 - case: a change of mode that leaves the saved keys behind
   old: { persistence: {} }
-  spec: { mode: Replicated, replicas: 2 }
-  error: persistence cannot be removed
+  spec: { mode: Replicated, persistence: { enabled: false } }
+  error: persistence cannot be turned off
+- case: replicas without a log
+  spec: { mode: Replicated, persistence: { appendOnly: false } }
+  error: persistence.appendOnly can be false only in mode Standalone
+- case: a sync policy without a log
+  spec: { persistence: { enabled: false, appendFsync: Always } }
+  error: persistence.appendFsync is for the log
 - case: several standalone members that become one keyspace
-  old: { shards: 2 }
+  old: { shards: 2, sharding: Client }
   spec: { mode: Replicated, replicas: 2 }
   error: mode cannot change
 - case: a primary with one replica
-  spec: { mode: Replicated }
+  spec: { mode: Replicated, replicas: 1 }
   error: replicas must be at least 2 in mode Replicated
 - case: one keyspace in two shards
   spec: { mode: Replicated, replicas: 2, shards: 2 }
@@ -168,16 +193,16 @@
   spec: { mode: Replicated, replicas: 2, sentinelMasterName: my jobs }
   error: sentinelMasterName must consist of
 - case: synced writes that a failover would lose
-  spec: { mode: Replicated, replicas: 2, persistence: { appendFsync: Always } }
+  spec: { mode: Replicated, persistence: { appendFsync: Always }, replication: { acknowledge: Primary } }
   error: persistence.appendFsync Always needs replication.acknowledge Replica
 - case: snapshots without a pause
   spec: { persistence: { intervalSeconds: 0 } }
   error: persistence.intervalSeconds must be
 - case: backups without persistence
-  spec: { backup: { volume: { claimName: backups } } }
+  spec: { persistence: { enabled: false }, backup: { volume: { claimName: backups } } }
   error: backup needs persistence
 - case: a restore without persistence
-  spec: { restoreFrom: { name: a, volume: { claimName: backups } } }
+  spec: { persistence: { enabled: false }, restoreFrom: { name: a, volume: { claimName: backups } } }
   error: restoreFrom needs persistence
 - case: backups without a destination
   spec: { persistence: {}, backup: {} }
@@ -207,15 +232,15 @@
 
 # --- bad, by the guards alone
 - case: a tier that fills its volume
-  spec: { tier: { size: 1Gi } }
+  spec: { tier: { size: 1Gi }, eviction: S3Fifo, persistence: { enabled: false }, storage: { size: 1Gi } }
   error: "spec.tier.size: must be at most 80% of storage.size"
   by: Guard
 - case: a volume that is too small for two snapshots
-  spec: { memory: 1Gi, persistence: {} }
+  spec: { memory: 1Gi, persistence: { appendOnly: false }, storage: { size: 1Gi } }
   error: "spec.storage.size: must be at least 2048Mi"
   by: Guard
 - case: a volume that is too small for the log
-  spec: { memory: 512Mi, persistence: { appendFsync: EverySecond } }
+  spec: { memory: 512Mi, storage: { size: 1Gi } }
   error: "spec.storage.size: must be at least 1792Mi"
   by: Guard
 - case: two origins for one prefix

@@ -37,6 +37,8 @@
   spec:
     auth: { secretName: password }
     rules: [{ name: a, limit: 1, by: [remote_address], byNetwork: { key: remote_address, ipv4: 32 } }]
+- case: members without volumes
+  spec: { mode: PerMember, replicas: 2, persistence: { enabled: false } }
 - case: another mode
   old: { mode: PerMember, replicas: 2 }
   spec: { mode: Standalone, replicas: 1 }
@@ -72,6 +74,13 @@
 - case: a cluster in which two would have to agree
   spec: { mode: Cluster, replicas: 2 }
   error: replicas must be 1, or 3 and more in mode Cluster
+- case: a cluster without volumes
+  spec: { mode: Cluster, persistence: { enabled: false } }
+  error: persistence cannot be turned off in mode Cluster
+- case: the volumes removed
+  old: { persistence: {} }
+  spec: { persistence: { enabled: false } }
+  error: persistence must stay
 - case: a cluster out of one that is none
   old: {}
   spec: { mode: Cluster }
@@ -124,7 +133,7 @@
           prometheus: { url: "http://prometheus:9090", query: sum(lag), target: 1000 }
 - case: the policy API
   spec: { mode: Cluster, auth: { secretName: clients }, policyApi: { secretName: admin } }
-- case: the policy API without volumes
+- case: the policy API without a Raft group
   spec: { policyApi: { secretName: admin } }
   error: policyApi needs mode Cluster
 - case: the policy API with the clients' password

@@ -25,7 +25,7 @@ fn desired(shards: i32) -> Desired<Caches> {
     let resource = json!({
         "apiVersion": "quorate.dev/v1alpha1", "kind": "Cache",
         "metadata": { "name": "demo", "namespace": "default", "uid": UID, "generation": 2 },
-        "spec": { "mode": "Cluster", "shards": shards, "replicas": 1 },
+        "spec": { "mode": "Cluster", "shards": shards, "replicas": 1, "persistence": { "enabled": false } },
         "status": { "group": { "id": 1, "incarnation": "id-0", "formed": true } },
     });
     let env = Env {
@@ -213,7 +213,7 @@ fn a_cache_is_not_ready_before_it_has_the_requested_layout() {
         (3, 0, 6, true, "False"),
     ] {
         let mut desired = desired(shards);
-        desired.resource.spec.replicas = replicas;
+        desired.resource.spec.replicas = Some(replicas);
         let mut observed = observed(&desired, members, &three());
         if !responds {
             let response = observed.members.get_mut(&format!("{SET}-3"));
@@ -272,8 +272,7 @@ fn the_feature_level_is_raised_once_non_voters_know_it_too() {
 /// Starts an upgrade of three shards in which member 5, the next to restart, and member 4 hold shard 2. Returns whether the
 /// restart is granted, and the progress message.
 fn upgrade(roles: [&str; 2], change: impl FnOnce(&mut StatusResponse)) -> (bool, String) {
-    let mut desired = desired(3);
-    desired.resource.spec.replication.acknowledge = quorate_api::Acknowledge::Replica;
+    let desired = desired(3);
     let mut observed = observed(&desired, 6, &three());
     let set = observed.stateful_sets.get_mut(SET).unwrap();
     set.status.as_mut().unwrap().update_revision = Some("demo-che-2".into());

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::memory::{Client, peak_megabytes};
 use super::primary::primary;
-use super::{Cache, DEADLINE, KIND};
+use super::{Cache, DEADLINE, KIND, volatile};
 use crate::test_lock::lock_machine;
 
 const MEGABYTES: u64 = 128;
@@ -15,7 +15,10 @@ const FIELDS: usize = 8000;
 #[test]
 fn a_large_hash_is_migrated_and_resynced_within_the_memory_budget() -> Result<()> {
     let _lock = lock_machine();
-    let spec = json!({ "mode": "Cluster", "shards": 3, "memory": format!("{MEGABYTES}Mi"), "eviction": "NoEviction" });
+    let spec = volatile(json!({
+        "mode": "Cluster", "shards": 3, "replicas": 1, "memory": format!("{MEGABYTES}Mi"),
+        "replication": { "acknowledge": "Primary" },
+    }));
     let cache = Cache::of(&spec, tempfile::tempdir()?)?;
     let connect = || Client::open(&format!("{}:6379", primary(&cache, 2)?.address));
     // The slot of `a` belongs to the last shard. Lists are refused until the feature level is raised.

@@ -103,7 +103,7 @@ def cluster() -> None:
     push(1)
     volume = {"claimName": "backups"}
     spec = json.loads(Path("cache.yaml").read_text())["spec"]
-    spec["persistence"] = {"appendFsync": "Always"}
+    spec["persistence"] = {"enabled": True, "appendFsync": "Always"}
     apply("demo", spec | {"backup": {"volume": volume}})
     wait_persistent()
     for client in members():

@@ -1,18 +1,18 @@
 //! Tests one Cache shard of three members under pauses, network partitions, upgrades, full disks and power loss.
 
 use anyhow::{Context, Result, ensure};
-use quorate_testkit::{Crash, CrashFs, Expect, Load, NetworkPartition, signal};
+use quorate_testkit::{Crash, CrashFs, Expect, Load, NetworkPartition, condition, signal};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::primary::{primary, wait_failover};
-use super::{Cache, DEADLINE, KIND, manifest};
+use super::{Cache, DEADLINE, KIND, manifest, volatile};
 use crate::test_lock::lock_machine;
 
 const CAPACITY_BYTES: u64 = 4 << 30;
 
 fn spec(acknowledge: &str) -> Value {
-    json!({ "mode": "Cluster", "replicas": 2, "replication": { "acknowledge": acknowledge } })
+    volatile(json!({ "mode": "Cluster", "replication": { "acknowledge": acknowledge } }))
 }
 
 #[test]
@@ -44,6 +44,8 @@ fn primary_acknowledged_writes_survive_an_upgrade_but_not_a_partition() -> Resul
     let load = cache.load()?;
     upgrade(&cache, &load, spec("Primary"))?;
     cache.verify(load)?;
+    let is_reported = || Ok(condition(&cache.up.get(KIND, "demo")?, "LossyFailover").is_some());
+    ensure!(!is_reported()?, "a planned failover loses nothing");
 
     ensure!(redis_cli(&cache, "flushall\nset kept 1\nwait 2 0")? == "OK\nOK\n2\n");
     let load = cache.load()?;
@@ -52,6 +54,9 @@ fn primary_acknowledged_writes_survive_an_upgrade_but_not_a_partition() -> Resul
     let verdict: Value = serde_json::from_str(&verdict.to_string()).context(verdict)?;
     let lost = verdict["lost"].as_array().map_or(0, Vec::len);
     ensure!(lost > 0 && verdict["invented"] == json!([]), "{verdict}");
+    cache
+        .up
+        .wait("the loss is reported", DEADLINE, is_reported)?;
     println!("cache: {lost} keys lost writes that no replica had");
     ensure!(redis_cli(&cache, "get kept")? == "1\n");
     Ok(())
@@ -59,7 +64,7 @@ fn primary_acknowledged_writes_survive_an_upgrade_but_not_a_partition() -> Resul
 
 #[test]
 #[ignore = "it takes a minute: make soak PART=processes/cache"]
-fn a_cache_starts_empty_after_power_loss() -> Result<()> {
+fn a_volatile_cache_starts_empty_after_power_loss() -> Result<()> {
     let _lock = lock_machine();
     let folder = tempfile::tempdir()?;
     let disk = CrashFs::mount(&folder.path().join("state/volumes"), CAPACITY_BYTES)?;

@@ -15,7 +15,9 @@ spec:
   replicas: 1
   replication: { acknowledge: Replica }
   memory: 96Mi
+  persistence: { enabled: false }
   eviction: Lru
+  auth: { anonymous: true }
   acl: { secretName: users }
   notifyKeyspaceEvents: Ex
   tier: { size: 256Mi }

@@ -6,7 +6,7 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use super::primary::primary;
-use super::{Cache, DEADLINE, KIND, manifest};
+use super::{Cache, DEADLINE, KIND, manifest, volatile};
 use crate::test_lock::lock_machine;
 
 fn cli(cache: &Cache, member: &Member, command: &str) -> Result<String> {
@@ -17,7 +17,8 @@ fn cli(cache: &Cache, member: &Member, command: &str) -> Result<String> {
 #[ignore = "it takes half a minute: make soak PART=processes/cache"]
 fn a_stopped_replica_is_reported_as_failed_and_blocks_the_restart_of_its_primary() -> Result<()> {
     let _lock = lock_machine();
-    let cache = Cache::of_shards(3)?;
+    let mut spec = volatile(json!({ "mode": "Cluster", "shards": 3, "replicas": 1 }));
+    let cache = Cache::of(&spec, tempfile::tempdir()?)?;
     // An upgrade starts with the highest ordinal: make that member a primary.
     let find = |name_or_host: &str| {
         let mut members = cache.up.members()?.into_iter();
@@ -55,10 +56,7 @@ fn a_stopped_replica_is_reported_as_failed_and_blocks_the_restart_of_its_primary
         ensure!(cli(&cache, &observer, "cluster shards")?.contains("health\nfail"));
         ensure!(info()?.contains("cluster_state:ok"));
 
-        let spec = json!({
-            "mode": "Cluster", "shards": 3, "replicas": 1, "ttlJitterPercent": 50,
-            "replication": { "acknowledge": "Replica" },
-        });
+        spec["ttlJitterPercent"] = json!(50);
         let file = manifest(&spec, &cache.folder)?;
         cache.up.wait("the plan waits", DEADLINE, || {
             let plan = cache.up.run(&["plan", "-f", &file])?;

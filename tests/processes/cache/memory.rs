@@ -11,7 +11,7 @@ use fastrand::Rng;
 use quorate_testkit::is_soak;
 use serde_json::json;
 
-use super::{Cache, DEADLINE, KIND};
+use super::{Cache, DEADLINE, KIND, volatile};
 use crate::test_lock::lock_machine;
 
 /// A small budget is the hard case: the program is a large part of it, and the 10 % margin is small.
@@ -172,7 +172,9 @@ impl Client {
 #[ignore = "slow: make soak PART=processes/cache-memory"]
 fn a_member_stays_within_its_memory_budget_under_every_load() -> Result<()> {
     let _lock = lock_machine();
-    let spec = json!({ "shards": LOADS.len(), "memory": format!("{MEGABYTES}Mi") });
+    let spec = volatile(json!({
+        "shards": LOADS.len(), "sharding": "Client", "memory": format!("{MEGABYTES}Mi"), "eviction": "S3Fifo",
+    }));
     let cache = Cache::of(&spec, tempfile::tempdir()?)?;
     let (members, endpoints) = (cache.up.members()?, cache.up.endpoints(KIND, "demo")?);
     ensure!(members.len() == LOADS.len() && endpoints.len() == LOADS.len());
@@ -251,7 +253,7 @@ fn strings_get_the_memory_of_freed_collections() -> Result<()> {
     const VALUE_BYTES: usize = 4000;
     let _lock = lock_machine();
     for eviction in ["Lru", "NoEviction"] {
-        let spec = json!({ "memory": format!("{MEGABYTES}Mi"), "eviction": eviction });
+        let spec = volatile(json!({ "memory": format!("{MEGABYTES}Mi"), "eviction": eviction }));
         let cache = Cache::of(&spec, tempfile::tempdir()?)?;
         let member = cache.up.members()?.remove(0);
         let mut client = Client::open(&format!("{}:6379", member.address))?;
@@ -293,7 +295,10 @@ fn the_replication_backlog_counts_against_the_memory_budget() -> Result<()> {
     // The clients have more in flight than a quarter of the small budget.
     const MEGABYTES: u64 = 384;
     let _lock = lock_machine();
-    let spec = json!({ "mode": "Cluster", "replicas": 2, "memory": format!("{MEGABYTES}Mi") });
+    let spec = volatile(json!({
+        "mode": "Cluster", "memory": format!("{MEGABYTES}Mi"), "eviction": "S3Fifo",
+        "replication": { "acknowledge": "Primary" },
+    }));
     let cache = Cache::of(&spec, tempfile::tempdir()?)?;
     let host = super::primary::primary(&cache, 0)?.address;
     for load in ["-d 4000 -n 150000 -P 1000", "-d 1000000 -n 600"] {

@@ -5,6 +5,7 @@ mod availability;
 mod collections;
 mod connections;
 mod damage;
+mod defaults;
 mod faults;
 mod features;
 mod health;
@@ -27,7 +28,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::shell::run_shell;
+use crate::shell::{run_shell, run_suggested_commands};
 use crate::test_lock::{lock_machine, quorate};
 
 const KIND: &str = "caches";
@@ -51,12 +52,6 @@ impl Cache {
             started.elapsed().as_secs_f64()
         );
         Ok(Self { up, folder })
-    }
-
-    /// A cluster with this many shards, each with a synchronous replica.
-    fn of_shards(shards: u32) -> Result<Self> {
-        let spec = json!({ "mode": "Cluster", "shards": shards, "replicas": 1, "replication": { "acknowledge": "Replica" } });
-        Self::of(&spec, tempfile::tempdir()?)
     }
 
     fn of(spec: &Value, folder: TempDir) -> Result<Self> {
@@ -87,19 +82,9 @@ impl Cache {
         Ok(())
     }
 
-    /// Runs the client commands that `up` suggested, except those that inspect the resource.
-    fn run_suggested_commands(&self) -> Result<String> {
-        let printed = std::fs::read_to_string(self.up.log())?;
-        let suggested = printed.lines().map(str::trim).filter(|line| {
-            let begins = ["redis-cli ", "export REDISCLI_AUTH", "quorate get secret "];
-            begins.iter().any(|begin| line.starts_with(begin))
-        });
-        self.run_shell(&suggested.collect::<Vec<_>>())
-    }
-
     fn wait_suggested_commands_work(&self) -> Result<()> {
         self.up.wait("the suggested commands work", DEADLINE, || {
-            let printed = self.run_suggested_commands()?;
+            let printed = run_suggested_commands(&self.up, self.folder.path())?;
             ensure!(printed == "OK\nhello\n", "{printed:?}");
             Ok(true)
         })
@@ -120,10 +105,21 @@ fn the_example_serves_redis_own_programs_and_scales() -> Result<()> {
     let load = format!("redis-benchmark -h {host} -p {port} -t set,get -n 20000 -P 16 -q --csv");
     println!("{}", cache.run_shell(&[&load])?);
 
-    cache.up.run(&["scale", "cache/demo", "--replicas", "2"])?;
+    let refusal = cache.up.run(&["scale", "cache/demo", "--replicas", "2"]);
+    let refusal = format!("{:#}", refusal.err().context("the cache was split")?);
+    ensure!(refusal.contains("add sharding: Client"), "{refusal}");
+    let sharded = manifest(&json!({ "shards": 2, "sharding": "Client" }), &cache.folder)?;
+    cache.up.run(&["apply", "-f", &sharded])?;
     cache.up.wait_ready(KIND, "demo", DEADLINE)?;
     let both = cache.up.endpoints(KIND, "demo")?;
     ensure!(both.len() == 2, "{both:?}");
+    cache.up.wait("no shared address is left", DEADLINE, || {
+        let binding = cache.up.secret("demo-che-binding")?;
+        let hosts = binding.get("hosts").map(|it| it.split(',').count());
+        Ok(hosts == Some(2)
+            && !binding.contains_key("uri")
+            && cache.up.get("services", "demo-che-client").is_err())
+    })?;
     cache.wait_suggested_commands_work()?;
     let table = cache.up.run(&["get", "caches"])?;
     ensure!(
@@ -161,7 +157,7 @@ fn check_authentication(mode: &str, shards: u32) -> Result<()> {
         "apiVersion": "quorate.dev/v1alpha1", "kind": "Cache",
         "metadata": { "name": "demo", "namespace": "default" },
         "spec": {
-            "mode": mode, "shards": shards,
+            "mode": mode, "shards": shards, "replicas": 0,
             "tls": { "secretName": "certificates" }, "auth": { "secretName": "password" },
         },
     });
@@ -174,10 +170,24 @@ fn check_authentication(mode: &str, shards: u32) -> Result<()> {
     let cache = Cache::start(path(&file)?, folder)?;
     cache.wait_suggested_commands_work()?;
     let endpoint = cache.up.endpoints(KIND, "demo")?.remove(0);
-    let without = format!("redis-cli -u {endpoint} --cacert ca.crt get greeting");
+    let ca = cache
+        .up
+        .credentials(KIND, "demo")?
+        .ca_file
+        .context("no CA")?;
+    let without = format!(
+        "redis-cli -u {endpoint} --cacert {} get greeting",
+        ca.display()
+    );
     let printed = cache.run_shell(&[&without])?;
     ensure!(printed.contains("NOAUTH"), "{printed}");
     Ok(())
+}
+
+/// The spec with persistence turned off.
+fn volatile(mut spec: Value) -> Value {
+    spec["persistence"] = json!({ "enabled": false });
+    spec
 }
 
 /// Writes a manifest with this spec.

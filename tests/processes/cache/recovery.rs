@@ -1,4 +1,4 @@
-//! Tests a shard whose in-sync members all restart without their keys.
+//! Tests a shard whose in-sync members all restart without their keys, and one whose primary dies ahead of its replicas.
 
 use anyhow::{Context, Result, ensure};
 use quorate_testkit::{Member, condition, signal};
@@ -6,7 +6,7 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use super::primary::primary;
-use super::{Cache, DEADLINE, KIND};
+use super::{Cache, DEADLINE, KIND, volatile};
 use crate::test_lock::lock_machine;
 
 /// Runs redis-cli on the member itself, without forwarding to its primary.
@@ -21,7 +21,8 @@ fn cli(cache: &Cache, member: &Member, commands: &str) -> Result<String> {
 fn a_paused_replica_with_every_key_is_promoted_after_the_others_restart_empty() -> Result<()> {
     quorate_requirements::require!(REDIS_TOOLS);
     let _lock = lock_machine();
-    let spec = json!({ "mode": "Replicated", "replicas": 2 });
+    let spec =
+        volatile(json!({ "mode": "Replicated", "replication": { "acknowledge": "Primary" } }));
     let cache = Cache::of(&spec, tempfile::tempdir()?)?;
     let old = primary(&cache, 0)?;
     let write = "(echo mset $(seq -f 'key%g value' 1000); echo wait 2 0)";
@@ -70,4 +71,19 @@ fn a_paused_replica_with_every_key_is_promoted_after_the_others_restart_empty() 
         ensure!(keys == "1000\n", "{} has {keys}", member.name);
     }
     Ok(())
+}
+
+#[test]
+fn a_failover_that_may_lose_writes_is_reported() -> Result<()> {
+    let _lock = lock_machine();
+    let spec = json!({ "mode": "Replicated", "replication": { "acknowledge": "Primary" } });
+    let cache = Cache::of(&spec, tempfile::tempdir()?)?;
+    let old = primary(&cache, 0)?;
+    signal(old.pid, Signal::KILL)?;
+    cache.up.wait("the failover is reported", DEADLINE, || {
+        let resource = cache.up.get(KIND, "demo")?;
+        let reported = condition(&resource, "LossyFailover").context("no condition")?;
+        Ok(reported.2.contains(&format!("replaced {}", old.name)))
+    })?;
+    cache.up.wait_ready(KIND, "demo", DEADLINE)
 }

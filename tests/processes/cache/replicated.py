@@ -245,7 +245,7 @@ def convert(*changes: Any) -> None:
 
 
 def persistence_then_replicas() -> None:
-    convert({"persistence": {}}, REPLICATED)
+    convert({"persistence": {"enabled": True}}, REPLICATED)
 
 
 def replicas_alone() -> None:
@@ -268,7 +268,7 @@ def secured_shards() -> None:
         return [redis.Redis(host, **options) for host in hosts()]
 
     obstacles = [block_upload(shard) for shard in range(2)]
-    change(persistence={})
+    change(persistence={"enabled": True})
     eventually(lambda: "the latest attempt failed" in str(resource()["status"]))
     for number, client in enumerate(shards()):
         assert client.set("shard", number)
@@ -299,7 +299,7 @@ def silent_then_killed() -> None:
     os.kill(pid, signal.SIGSTOP)
     try:
         eventually(lambda: not resource()["status"].get("readyReplicas"))
-        change(persistence={})
+        change(persistence={"enabled": True})
         eventually(lambda: "cannot tell whether demo-che-0 would lose keys" in progress())
     finally:
         os.kill(pid, signal.SIGCONT)
@@ -326,7 +326,7 @@ def sharded() -> None:
     keys = {f"key{number}": str(number) for number in range(500)}
     redis.RedisCluster(hosts()[0], 6379).mset_nonatomic(keys)
     store = {"volume": {"claimName": "backups"}}
-    change(persistence={}, backup=store)
+    change(persistence={"enabled": True}, backup=store)
     wait_ready()
     source = store | {"name": quorate("backup", "create", "cache/demo").strip()}
     apply({"mode": "Replicated", "replicas": 2, "persistence": {}, "restoreFrom": source}, "copy")
@@ -403,7 +403,8 @@ def large_results() -> None:
     eventually(lambda: client.zintercard(2, ["a", "b"]) == count)
 
     # These are replicated whole. With a log too, their copies would not fit.
-    apply(REPLICATED | {"limits": {"maxRequestBytes": 32 << 20}}, "whole")
+    volatile = REPLICATED | {"persistence": {"enabled": False}}
+    apply(volatile | {"limits": {"maxRequestBytes": 32 << 20}}, "whole")
     wait_ready("whole")
     client = fill("whole")
     store("whole", "SCARD", "RESTORE", "b", 0, client.dump("a"))

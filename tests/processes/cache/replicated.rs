@@ -3,7 +3,7 @@
 use anyhow::Result;
 use serde_json::{Value, json};
 
-use super::{Cache, FOLDER};
+use super::{Cache, FOLDER, volatile};
 use crate::test_lock::lock_machine;
 
 fn start(spec: &Value) -> Result<Cache> {
@@ -74,28 +74,31 @@ fn large_results_reach_the_replicas_and_the_log() -> Result<()> {
 fn a_member_that_pauses_and_is_killed_while_it_gets_persistence_keeps_its_keys() -> Result<()> {
     quorate_requirements::require!(PIP);
     let _lock = lock_machine();
-    start(&json!({}))?.run_python("replicated.py silent_then_killed")
+    start(&volatile(json!({})))?.run_python("replicated.py silent_then_killed")
 }
 
 #[test]
 #[ignore = "it replaces the StatefulSet twice: make soak PART=processes/cache"]
 fn a_standalone_cache_gets_persistence_and_then_replicas() -> Result<()> {
     let _lock = lock_machine();
-    start(&json!({}))?.run_python("replicated.py persistence_then_replicas")
+    start(&volatile(json!({})))?.run_python("replicated.py persistence_then_replicas")
 }
 
 #[test]
 #[ignore = "it replaces the StatefulSet: make soak PART=processes/cache"]
 fn a_standalone_cache_gets_replicas_without_persistence() -> Result<()> {
     let _lock = lock_machine();
-    start(&json!({}))?.run_python("replicated.py replicas_alone")
+    start(&volatile(json!({})))?.run_python("replicated.py replicas_alone")
 }
 
 #[test]
 #[ignore = "it replaces the StatefulSet: make soak PART=processes/cache"]
 fn standalone_shards_with_tls_and_a_tier_get_persistence() -> Result<()> {
     let _lock = lock_machine();
-    let spec = json!({ "shards": 2, "tls": { "issuer": "Operator" }, "tier": { "size": "64Mi" } });
+    let spec = volatile(json!({
+        "shards": 2, "sharding": "Client", "tls": { "issuer": "Operator" },
+        "tier": { "size": "64Mi" }, "eviction": "S3Fifo",
+    }));
     start(&spec)?.run_python("replicated.py secured_shards")
 }
 
@@ -103,5 +106,6 @@ fn standalone_shards_with_tls_and_a_tier_get_persistence() -> Result<()> {
 #[ignore = "it upgrades a cluster and starts another: make soak PART=processes/cache"]
 fn a_running_cluster_gets_persistence_and_is_restored_from_its_backup() -> Result<()> {
     let _lock = lock_machine();
-    start(&json!({ "mode": "Cluster", "shards": 2 }))?.run_python("replicated.py sharded")
+    let spec = volatile(json!({ "mode": "Cluster", "shards": 2, "replicas": 1 }));
+    start(&spec)?.run_python("replicated.py sharded")
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, ensure};
 use quorate_testkit::Expect;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{Cache, DEADLINE, KIND};
 use crate::test_lock::lock_machine;
@@ -16,7 +16,8 @@ const KEYS: usize = 1000;
 fn resharding_loses_no_acknowledged_write() -> Result<()> {
     quorate_requirements::require!(REDIS_TOOLS, PIP);
     let _lock = lock_machine();
-    let cache = Cache::of_shards(3)?;
+    let spec = json!({ "mode": "Cluster", "shards": 3, "replicas": 1 });
+    let cache = Cache::of(&spec, tempfile::tempdir()?)?;
     let endpoint = cache.up.endpoints(KIND, "demo")?.remove(0);
     redis_cli_finds_every_key(&cache, &endpoint)?;
     let http = endpoint

@@ -19,6 +19,7 @@ use quorate_testkit::Up;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
+use crate::shell::run_suggested_commands;
 use crate::test_lock::{lock_machine, quorate};
 
 const KIND: &str = "ratelimiters";
@@ -109,10 +110,7 @@ fn the_example_limits_http_and_redis_clients() -> Result<()> {
     let mut up = Up::start(&quorate(), &folder.path().join("state"), &["-f", EXAMPLE])?;
     up.wait_ready(KIND, "demo", DEADLINE)?;
     up.wait("the suggested commands work", DEADLINE, || {
-        let printed = std::fs::read_to_string(up.log())?;
-        let mut lines = printed.lines().map(str::trim);
-        let suggested = lines.find(|line| line.starts_with("curl -i "));
-        let answer = sh(suggested.context("no command is suggested yet")?)?;
+        let answer = run_suggested_commands(&up, folder.path())?;
         Ok(answer.contains("ratelimit-policy: \"per-address\";q=100;w=1"))
     })?;
     let endpoint = up.endpoints(KIND, "demo")?.remove(0);
@@ -172,5 +170,22 @@ fn with_a_password_other_clients_are_refused_and_a_network_shares_one_limit() ->
     ensure!(printed.contains("NOAUTH"), "{printed}");
     let printed = sh(&format!("REDISCLI_AUTH='open sesame' {throttle}"))?;
     ensure!(printed.starts_with('0'), "{printed}");
+    Ok(())
+}
+
+#[test]
+fn a_standalone_member_keeps_a_long_window_over_a_restart() -> Result<()> {
+    let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
+    let rule = json!({ "name": "daily", "by": ["user"], "limit": 5, "unit": "Day" });
+    let up = start(folder.path(), &json!({ "rules": [rule] }))?;
+    let check = json!({ "descriptor": { "user": "ann" }, "cost": 3 });
+    let endpoint = up.endpoints(KIND, "demo")?.remove(0);
+    ensure!(call(&endpoint, CLIENT, "POST check", &check)?.0 == 200);
+    let old = up.members()?;
+    up.run(&["rollout", "restart", "ratelimiter/demo"])?;
+    up.wait_restarted(&old, DEADLINE)?;
+    up.wait_ready(KIND, "demo", DEADLINE)?;
+    let left = remaining(&up.endpoints(KIND, "demo")?[0], "user", "ann")?;
+    ensure!(left == Some(2), "{left:?}");
     Ok(())
 }

@@ -35,7 +35,7 @@ impl Target for Cache {
         );
         let limit = if is_unsharded { 1 } else { MAX_SHARDS };
         let shards = spec.count("shards", 1, 1..=limit)?;
-        let replicas = spec.count("replicas", 1, 0..=4)?;
+        let replicas = spec.count("replicas", 2, 0..=4)?;
         let voters = VOTERS as usize;
         let max_shards = largest_size(plan, shards, voters.div_ceil(1 + replicas)..=limit)?;
         let (mut kind, _) = Self::new(DataShape::PLAIN, rng);
@@ -64,10 +64,11 @@ impl Target for Cache {
         settings.is_persistent = kind.parameters.fsync.is_some();
         settings.group = numbered("n", voters).into_iter().map(Into::into).collect();
         (settings.backlog, settings.snapshot_chunk_bytes) = (64 << 10, 16 << 10);
-        settings.acknowledge = spec.variant(
-            "replication.acknowledge",
-            &[Acknowledge::Primary, Acknowledge::Replica],
-        )?;
+        let variants: &[_] = match replicas {
+            0 => &[Acknowledge::Primary],
+            _ => &[Acknowledge::Replica, Acknowledge::Primary],
+        };
+        settings.acknowledge = spec.variant("replication.acknowledge", variants)?;
         kind.clients.clear();
         Ok(Setup {
             config: kind.parameters.config(),
@@ -146,16 +147,16 @@ impl Target for Cache {
 }
 
 fn fsync(spec: &mut Spec) -> Result<Option<AppendFsync>> {
-    let Some(persistence) = spec.take::<Value>("persistence")? else {
-        return Ok(None);
-    };
+    let persistence = spec.take::<Value>("persistence")?;
+    let persistence = persistence.filter(|it| *it != json!({}));
     let mut spec = Spec(json!({ "persistence": persistence }));
+    let is_enabled = spec.take("persistence.enabled")?.unwrap_or(true);
     let fsync = spec.variant(
         "persistence.appendFsync",
         &[AppendFsync::EverySecond, AppendFsync::Always],
     )?;
     spec.finish()?;
-    Ok(Some(fsync))
+    Ok(is_enabled.then_some(fsync))
 }
 
 fn memory(spec: &mut Spec) -> Result<u64> {

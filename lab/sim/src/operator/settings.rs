@@ -50,6 +50,11 @@ pub(super) fn is_cache(kind: &dyn AnyKind) -> bool {
     kind.names().kind == "Cache"
 }
 
+pub(super) fn is_volatile(user: &User) -> bool {
+    user.get("persistence")
+        .is_some_and(|it| it["enabled"] == false)
+}
+
 /// Whether it is no test-only kind.
 pub(super) fn is_released(kind: &dyn AnyKind) -> bool {
     let mut released = stateful_kinds().iter();
@@ -66,6 +71,10 @@ pub(super) fn draw(kind: &dyn AnyKind, user: &mut User, rng: &mut Rng) {
     use Setting::{Auth, Mode, Password, Persistence, Tls};
     // The first draws of seeds that are ten apart are correlated.
     let rng = &mut rng.fork();
+    if is_cache(kind) {
+        // Its keys are then the most exposed, and an edit can add persistence.
+        user.set("persistence", json!({ "enabled": false }));
+    }
     let one_in = if is_cache(kind) { 2 } else { 7 };
     if !is_released(kind) || rng.u8(..one_in) > 0 {
         return;
@@ -95,6 +104,9 @@ pub(super) fn draw(kind: &dyn AnyKind, user: &mut User, rng: &mut Rng) {
     if rng.bool() || user.settings == [Password] {
         user.set("tls", json!({ "issuer": "Operator" }));
         user.set("auth", auth(kind, 0));
+    } else {
+        user.set("tls", plaintext());
+        user.set("auth", anonymous(kind));
     }
 }
 
@@ -165,9 +177,21 @@ fn auth(kind: &dyn AnyKind, index: usize) -> Value {
     }
 }
 
+fn anonymous(kind: &dyn AnyKind) -> Value {
+    if has_tokens(kind) {
+        return Value::Null;
+    }
+    json!({ "anonymous": true })
+}
+
+fn plaintext() -> Value {
+    json!({ "clients": "Plaintext" })
+}
+
 fn any_tls(rng: &mut Rng) -> Value {
     match rng.u8(..8) {
-        0..3 => Value::Null,
+        0 | 1 => plaintext(),
+        2 => json!({ "clients": "Plaintext", "secretName": TLS_SECRETS[2].0 }),
         3 | 4 => json!({ "issuer": "Operator" }),
         5 | 6 => {
             let issuer = ["internal", "shared"][rng.usize(..2)];
@@ -177,12 +201,18 @@ fn any_tls(rng: &mut Rng) -> Value {
     }
 }
 
+/// Whether the user's `spec.tls` asks for TLS on the client ports.
+pub(super) fn wants_client_tls(user: &User) -> bool {
+    user.get("tls")
+        .is_none_or(|tls| tls["clients"] != "Plaintext")
+}
+
 /// The start of the name of the CA that the user's `spec.tls` asks for.
-pub(super) fn wanted_ca(user: &User) -> Option<&str> {
-    let tls = user.get("tls")?;
+pub(super) fn wanted_ca(user: &User) -> &str {
+    let tls = user.get("tls").unwrap_or(&Value::Null);
     let own = TLS_SECRETS.iter().find(|it| tls["secretName"] == it.0);
     let issuer = tls["certManager"]["issuerRef"]["name"].as_str();
-    issuer.or(own.map(|it| it.1)).or(Some(OPERATOR_CA))
+    issuer.or(own.map(|it| it.1)).unwrap_or(OPERATOR_CA)
 }
 
 /// The Secret with the password of the bound client.
@@ -210,9 +240,9 @@ pub(super) fn edit(cluster: &mut Cluster) -> Option<&'static str> {
             let old = user.get("tls").cloned().unwrap_or_default();
             let others = std::iter::repeat_with(|| any_tls(rng));
             let new = previous.into_iter().chain(others).find(|new| *new != old)?;
-            let what = match (old.is_null(), new.is_null()) {
-                (true, _) => "edit: TLS on",
-                (_, true) => "edit: TLS off",
+            let what = match [&old, &new].map(|it| it["clients"] == "Plaintext") {
+                [true, false] => "edit: TLS on",
+                [false, true] => "edit: TLS off",
                 _ => "edit: issuer",
             };
             user.previous_tls = Some(old);
@@ -223,9 +253,9 @@ pub(super) fn edit(cluster: &mut Cluster) -> Option<&'static str> {
         Setting::Auth => {
             let new = auth(cluster.kind, rng.usize(..2));
             let (new, what) = match user.get("auth") {
-                None => (new, "edit: authentication on"),
-                Some(old) if *old == new => (Value::Null, "edit: authentication off"),
-                Some(_) => (new, "edit: another password Secret"),
+                Some(old) if old["anonymous"] == true => (new, "edit: authentication on"),
+                Some(old) if *old == new => (anonymous(cluster.kind), "edit: authentication off"),
+                _ => (new, "edit: another password Secret"),
             };
             user.set("auth", new);
             Some(what)
@@ -238,7 +268,7 @@ pub(super) fn edit(cluster: &mut Cluster) -> Option<&'static str> {
             cluster.record("edit: password", &format!("{name}, {password}"));
             None
         }
-        Setting::Persistence if user.get("persistence").is_none() => {
+        Setting::Persistence if is_volatile(user) => {
             user.set("persistence", json!({}));
             pause_old_member(cluster);
             Some("edit: persistence")

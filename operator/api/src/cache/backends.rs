@@ -35,20 +35,51 @@ const SNAPSHOT_INTERVAL: Rule = (
     "persistence.intervalSeconds must be at least 1: it is the time between two snapshots",
 );
 
-/// Snapshots of a member's keys, and an append-only log. Besides the tier, `storage.size` must hold
-/// twice `memory`, or with a log three times `memory` plus 256Mi.
+const FSYNC_NEEDS_LOG: Rule = (
+    "!has(self.appendFsync) || self.enabled && self.appendOnly",
+    "persistence.appendFsync is for the log, which enabled or appendOnly turns off: remove one of them",
+);
+
+/// Snapshots of a member's keys, and an append-only log. Besides the tier, a member needs three times
+/// `memory` plus 256Mi of its volume, or twice `memory` without the log.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[x_kube(validation = FSYNC_NEEDS_LOG)]
 pub struct CachePersistence {
+    /// If false, the cache is volatile: its keys are only in memory, and a restart loses those that no replica has.
+    #[serde(default = "default_true")]
+    pub enabled: bool,
+    /// If false, there is no log, only snapshots. It is for mode `Standalone`.
+    #[serde(default = "default_true")]
+    pub append_only: bool,
     /// The time from the end of one snapshot to the start of the next. Without a log, a crash loses
     /// the writes since the last complete one.
     #[serde(default = "default_interval_seconds")]
     #[x_kube(validation = SNAPSHOT_INTERVAL)]
     pub interval_seconds: i32,
-    /// When the append-only log is synced. If it is omitted, mode `Standalone` has no log, and the
-    /// other modes use `EverySecond`.
+    /// When the append-only log is synced. Defaults to `EverySecond`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub append_fsync: Option<AppendFsync>,
+}
+
+impl CachePersistence {
+    /// When the log is synced. `None` without a log.
+    #[must_use]
+    pub fn fsync(&self) -> Option<AppendFsync> {
+        let policy = self.append_fsync.unwrap_or(AppendFsync::EverySecond);
+        self.append_only.then_some(policy)
+    }
+}
+
+impl Default for CachePersistence {
+    fn default() -> Self {
+        Self {
+            enabled: true,
+            append_only: true,
+            interval_seconds: default_interval_seconds(),
+            append_fsync: None,
+        }
+    }
 }
 
 /// When the append-only log is synced, as in Redis's `appendfsync`.
@@ -96,6 +127,10 @@ pub struct CacheOrigin {
     /// Whether `SET` and `DEL` are sent to the origin, as `PUT` and `DELETE`, before they are acknowledged.
     #[serde(default)]
     pub write_through: bool,
+}
+
+fn default_true() -> bool {
+    true
 }
 
 fn default_interval_seconds() -> i32 {

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::backends::{CacheOrigin, CachePersistence, CacheTier};
 use crate::rules::{Rule, attach_bounds};
 use crate::spec::custom_resource;
-use crate::{Auth, Storage};
+use crate::{Auth, AutoSizedStorage};
 
 /// Bounds of `shards`.
 pub const SHARDS: Rule = (
@@ -24,20 +24,31 @@ pub const REPLICAS: Rule = (
 
 /// Failover needs a majority, and two members have none once either fails.
 pub const CLUSTER_NEEDS_QUORUM: Rule = (
-    "self.mode != 'Cluster' || self.shards * (1 + self.replicas) >= 3",
+    "self.mode != 'Cluster' || !has(self.replicas) || self.shards * (1 + self.replicas) >= 3",
     "shards times (1 + replicas) must be at least 3 in mode Cluster: failover needs a majority of the first three members",
 );
 
 /// Replica acknowledgement needs a replica.
 pub const REPLICA_ACK_NEEDS_REPLICAS: Rule = (
-    "self.replication.acknowledge != 'Replica' || self.replicas > 0",
+    "!has(self.replication.acknowledge) || self.replication.acknowledge != 'Replica' || !has(self.replicas) || self.replicas > 0",
     "replication.acknowledge can be Replica only with replicas: raise replicas, or let the primary acknowledge",
 );
 
 /// Rejects replication settings that mode `Standalone` would silently ignore.
 pub const REPLICAS_NEED_CLUSTER_MODE: Rule = (
-    "self.mode != 'Standalone' || self.replicas <= 1 && self.replication.acknowledge == 'Primary'",
+    "self.mode != 'Standalone' || (!has(self.replicas) || self.replicas <= 1) \
+     && (!has(self.replication.acknowledge) || self.replication.acknowledge == 'Primary')",
     "replicas and replication are for mode Cluster or Replicated: set mode, or omit them",
+);
+/// Behind one address, independent members would each have another value for a key.
+pub const SHARDS_NEED_CLIENT_SHARDING: Rule = (
+    "self.mode != 'Standalone' || self.shards <= 1 || has(self.sharding)",
+    "shards above 1 in mode Standalone are independent caches without a shared address: add sharding: Client if your clients \
+     choose the member for each key, or create a cache in mode Cluster",
+);
+const SHARDING_NEEDS_STANDALONE: Rule = (
+    "self.mode == 'Standalone' || !has(self.sharding)",
+    "sharding is for mode Standalone: omit it",
 );
 /// One keyspace is one shard.
 const REPLICATED_HAS_ONE_SHARD: Rule = (
@@ -46,7 +57,7 @@ const REPLICATED_HAS_ONE_SHARD: Rule = (
 );
 /// See [`CLUSTER_NEEDS_QUORUM`].
 const REPLICATED_NEEDS_QUORUM: Rule = (
-    "self.mode != 'Replicated' || self.replicas >= 2",
+    "self.mode != 'Replicated' || !has(self.replicas) || self.replicas >= 2",
     "replicas must be at least 2 in mode Replicated: failover needs a majority of three members",
 );
 /// Only that mode answers `SENTINEL`.
@@ -66,7 +77,8 @@ const SENTINEL_MASTER_NAME: Rule = (
 /// A write that only the failed primary has synced is lost when a replica is promoted.
 const ALWAYS_NEEDS_REPLICA_ACK: Rule = (
     "!has(self.persistence) || !has(self.persistence.appendFsync) || self.persistence.appendFsync != 'Always' \
-     || self.mode == 'Standalone' || self.replicas == 0 || self.replication.acknowledge == 'Replica'",
+     || self.mode == 'Standalone' || has(self.replicas) && self.replicas == 0 \
+     || !has(self.replication.acknowledge) || self.replication.acknowledge == 'Replica'",
     "persistence.appendFsync Always needs replication.acknowledge Replica, or a failover would lose synced writes",
 );
 
@@ -76,29 +88,37 @@ pub const MODE_IMMUTABLE: Rule = (
     "mode cannot change, except from Standalone with one shard to Replicated: create a new cache and fill it",
 );
 
-/// A standalone member has a volume only for its tier and its persistence.
-const VOLUME_STAYS: Rule = (
-    "self.mode != 'Standalone' || has(self.tier) || has(self.persistence) || !has(oldSelf.tier) && !has(oldSelf.persistence)",
+/// A standalone member has a volume only for its tier and its persistence. Before 0.7.0, a stored spec without `persistence`
+/// had none, so only the operator can check this rule and the next for such a spec.
+pub const VOLUME_STAYS: Rule = (
+    "self.mode != 'Standalone' || has(self.tier) || !has(self.persistence) || self.persistence.enabled \
+     || !has(oldSelf.tier) && !(has(oldSelf.persistence) && oldSelf.persistence.enabled)",
     "tier or persistence must stay in mode Standalone, because the volume cannot be removed: create a new cache",
 );
 /// The files would stay on the volumes, and bring old keys back if persistence returned.
-const PERSISTENCE_STAYS: Rule = (
-    "self.mode == 'Standalone' || has(self.persistence) || !has(oldSelf.persistence)",
-    "persistence cannot be removed in mode Replicated or Cluster: keep it, or create a new cache",
+pub const PERSISTENCE_STAYS: Rule = (
+    "self.mode == 'Standalone' || !has(self.persistence) || self.persistence.enabled \
+     || !(has(oldSelf.persistence) && oldSelf.persistence.enabled)",
+    "persistence cannot be turned off in mode Replicated or Cluster: keep it, or create a new cache",
+);
+/// The log records which writes of its shard a member has.
+const REPLICATION_NEEDS_LOG: Rule = (
+    "self.mode == 'Standalone' || !has(self.persistence) || self.persistence.appendOnly",
+    "persistence.appendOnly can be false only in mode Standalone: omit it",
 );
 /// A restored member must keep its keys. Only the clients know which standalone member has a key.
 const BACKUP_NEEDS_PERSISTENCE: Rule = (
-    "!has(self.backup) || has(self.persistence) && (self.mode == 'Cluster' || self.shards == 1)",
-    "backup needs persistence, and one shard unless mode is Cluster: add persistence: {}",
+    "!has(self.backup) || (!has(self.persistence) || self.persistence.enabled) && (self.mode == 'Cluster' || self.shards == 1)",
+    "backup needs persistence, and one shard unless mode is Cluster",
 );
 const RESTORE_NEEDS_PERSISTENCE: Rule = (
-    "!has(self.restoreFrom) || has(self.persistence) && (self.mode == 'Cluster' || self.shards == 1)",
-    "restoreFrom needs persistence, and one shard unless mode is Cluster: add persistence: {}",
+    "!has(self.restoreFrom) || (!has(self.persistence) || self.persistence.enabled) && (self.mode == 'Cluster' || self.shards == 1)",
+    "restoreFrom needs persistence, and one shard unless mode is Cluster",
 );
 /// Only evicted values reach the tier.
 pub const TIER_NEEDS_EVICTION: Rule = (
     "!has(self.tier) || self.eviction != 'NoEviction'",
-    "tier holds evicted values, and eviction is NoEviction: choose another policy, or remove tier",
+    "tier holds evicted values, and by default nothing is evicted: add eviction: S3Fifo or another policy, or remove tier",
 );
 /// A demoted key would still have the shortest TTL, and be evicted next.
 const TIER_EXCLUDES_VOLATILE_TTL: Rule = (
@@ -157,7 +177,7 @@ pub const SLO_CLASSES: Rule = (
 custom_resource! {
     /// An in-memory cache that speaks Redis' protocol.
     #[kube(
-        validation = crate::SIZE_ONLY_GROWS,
+        validation = crate::STATED_SIZE_ONLY_GROWS,
         kind = "Cache",
         doc = "An in-memory cache that speaks the Redis protocol and stays within its memory limit.",
         status = "crate::CacheStatus",
@@ -177,11 +197,14 @@ custom_resource! {
         validation = CLUSTER_NEEDS_QUORUM,
         validation = REPLICA_ACK_NEEDS_REPLICAS,
         validation = REPLICAS_NEED_CLUSTER_MODE,
+        validation = SHARDS_NEED_CLIENT_SHARDING,
+        validation = SHARDING_NEEDS_STANDALONE,
         validation = MODE_IMMUTABLE,
         validation = VOLUME_STAYS,
         validation = TIER_NEEDS_EVICTION,
         validation = TIER_EXCLUDES_VOLATILE_TTL,
         validation = PERSISTENCE_STAYS,
+        validation = REPLICATION_NEEDS_LOG,
         validation = REPLICATED_HAS_ONE_SHARD,
         validation = REPLICATED_NEEDS_QUORUM,
         validation = SENTINEL_NEEDS_REPLICATED,
@@ -195,17 +218,19 @@ custom_resource! {
         /// Whether members run independently, as a primary with replicas, or as a Redis Cluster.
         #[serde(default)]
         pub mode: CacheMode,
-        /// Number of shards. In mode `Standalone` each shard is an independent cache: with more than one, clients that shard keys
-        /// themselves (a proxy, a hash ring) address the pods directly and cannot use the client Service. In mode `Cluster` a change
-        /// migrates slots online.
+        /// Number of shards. In mode `Cluster` a change migrates slots online. In mode `Standalone` each shard is an independent
+        /// cache, and more than one needs `sharding`.
         #[serde(default = "default_shards")]
         #[x_kube(validation = SHARDS)]
         pub shards: i32,
+        /// Who assigns keys to the members in mode `Standalone`. With it, there is no client Service and no shared address.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub sharding: Option<Sharding>,
         /// Number of replicas per shard, in addition to the primary, in the modes `Replicated` (at
-        /// least 2) and `Cluster`. One is promoted when the primary fails.
-        #[serde(default = "default_replicas")]
+        /// least 2) and `Cluster`. One is promoted when the primary fails. Defaults to 2, so that a restart refuses no write.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
         #[x_kube(validation = REPLICAS)]
-        pub replicas: i32,
+        pub replicas: Option<i32>,
         /// When a write is acknowledged, in the modes `Replicated` and `Cluster`.
         #[serde(default)]
         pub replication: Replication,
@@ -220,17 +245,16 @@ custom_resource! {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub anonymous_sentinel: Option<bool>,
         /// The volume of each member, for the cluster map, the tier, the snapshots and the log. A
-        /// standalone member has one only with `tier` or `persistence`.
-        /// The defaults of its fields depend on whether `storage` is stated, so state `size` and `retention` together.
-        #[serde(default = "Storage::disposable")]
-        pub storage: Storage,
-        /// Memory limit of each member, including all overhead. At the limit, keys are evicted according to `eviction`. The pod
+        /// standalone member has none if it is volatile and has no `tier`.
+        #[serde(default)]
+        pub storage: AutoSizedStorage,
+        /// Memory limit of each member, including all overhead. `eviction` says what happens at the limit. The pod
         /// requests an eighth more, plus 64Mi, for the process itself.
         #[serde(default = "default_memory")]
         #[schemars(schema_with = "crate::quantity::size_schema")]
         #[x_kube(validation = MEMORY_IS_A_QUANTITY, validation = MIN_MEMORY)]
         pub memory: Quantity,
-        /// The eviction policy.
+        /// The eviction policy. By default nothing is evicted, and writes are refused at the memory limit.
         #[serde(default)]
         pub eviction: Eviction,
         /// Shortens each TTL by a random amount of up to this percentage, so that keys written together do not expire together. Do
@@ -261,7 +285,7 @@ custom_resource! {
         /// A second tier on each member's volume. Evicted strings move there, and return to memory when they are read.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub tier: Option<CacheTier>,
-        /// Keeps the keys on each member's volume, so that they survive restarts.
+        /// How the keys are kept on each member's volume. By default there are snapshots, and a log that is synced every second.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub persistence: Option<CachePersistence>,
         /// Scheduled and on-demand backups. They need `persistence`, and in mode `Standalone` one shard.
@@ -303,6 +327,41 @@ impl CacheMode {
     }
 }
 
+/// Who assigns keys to independent members.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum Sharding {
+    /// The clients, with a hash ring or a proxy that addresses each pod.
+    Client,
+}
+
+impl CacheSpec {
+    /// The number of replicas per shard.
+    #[must_use]
+    pub fn replicas(&self) -> i32 {
+        match self.mode {
+            CacheMode::Standalone => 0,
+            CacheMode::Replicated | CacheMode::Cluster => self.replicas.unwrap_or(2),
+        }
+    }
+
+    /// Which members must have a write before it is acknowledged.
+    #[must_use]
+    pub fn acknowledge(&self) -> Acknowledge {
+        self.replication
+            .acknowledge
+            .unwrap_or(match self.replicas() {
+                0 => Acknowledge::Primary,
+                _ => Acknowledge::Replica,
+            })
+    }
+
+    /// `None` if the cache is volatile.
+    #[must_use]
+    pub fn persistence(&self) -> Option<CachePersistence> {
+        Some(self.persistence.clone().unwrap_or_default()).filter(|it| it.enabled)
+    }
+}
+
 /// The source of the ACL users.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -316,15 +375,15 @@ pub struct CacheAcl {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Replication {
-    /// Which members must have a write before it is acknowledged.
-    pub acknowledge: Acknowledge,
+    /// Which members must have a write before it is acknowledged. Defaults to `Replica` if there are replicas.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub acknowledge: Option<Acknowledge>,
 }
 
 /// Which members must have a write before it is acknowledged.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Acknowledge {
-    /// The primary only. A failover loses the writes that were not yet replicated.
-    #[default]
+    /// The primary only. An unplanned failover loses the writes that were not yet replicated, and is reported.
     Primary,
     /// The primary and all in-sync replicas, so no single failure loses a write. Writes are refused while no replica is in sync.
     Replica,
@@ -334,7 +393,6 @@ pub enum Acknowledge {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Eviction {
     /// S3-FIFO: keys that were accessed only once are evicted first, so a scan does not evict the working set.
-    #[default]
     S3Fifo,
     /// Least recently used.
     Lru,
@@ -352,7 +410,8 @@ pub enum Eviction {
     VolatileRandom,
     /// The key with the shortest TTL.
     VolatileTtl,
-    /// Nothing is evicted. At the memory limit, writes get the error `OOM`. Use it for queues and locks.
+    /// Nothing is evicted. At the memory limit, writes get the error `OOM`.
+    #[default]
     NoEviction,
 }
 
@@ -391,10 +450,6 @@ pub struct CacheLimits {
 }
 
 fn default_shards() -> i32 {
-    1
-}
-
-fn default_replicas() -> i32 {
     1
 }
 

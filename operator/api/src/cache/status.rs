@@ -1,5 +1,6 @@
 //! The status of the Cache custom resource, which the operator writes.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -28,10 +29,29 @@ pub struct CacheStatus {
     /// The metadata Raft group, except in mode `Standalone`. Recorded before bootstrap and never removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<GroupBootstrap>,
+    /// The latest unplanned failover of each shard with `acknowledge: Primary`. It may have lost acknowledged writes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lossy_failovers: Vec<LossyFailover>,
     /// The status that each member reports.
     #[serde(default)]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub members: Vec<CacheMember>,
+}
+
+/// A primary was replaced before it could send its latest writes to a replica.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct LossyFailover {
+    /// The shard's number.
+    pub shard: i32,
+    /// The shard's epoch that the failover started.
+    pub epoch: i64,
+    /// When the operator noticed it.
+    pub time: Time,
+    /// The pod that failed.
+    pub from: String,
+    /// The pod that was promoted.
+    pub to: String,
 }
 
 /// One member.

@@ -46,7 +46,9 @@ pub use status::{
     MemberSummary, Status, UNOBSERVED_GENERATION, WaitStatus, condition, remove_condition,
     set_condition,
 };
-pub use storage::{Retention, RetentionPolicy, SIZE_ONLY_GROWS, Storage};
+pub use storage::{
+    AutoSizedStorage, Retention, RetentionPolicy, SIZE_ONLY_GROWS, STATED_SIZE_ONLY_GROWS, Storage,
+};
 pub use tls::{CertManager, IssuerRef, Tls, TlsClients, TlsIssuer, TlsPhase, TlsSource, TlsStatus};
 pub use topic_access::TopicAccess;
 pub use tracing::Tracing;

@@ -33,6 +33,8 @@ pub enum ConditionType {
     Colocated,
     /// Every copy of some data was lost with its volume. Absent unless true.
     DataReset,
+    /// A failover of the last hour may have lost acknowledged writes. Absent unless true.
+    LossyFailover,
     /// Members accept a replaced password. False if they are too old for that, and otherwise absent.
     PasswordOverlap,
     /// Authentication is being turned on, and members still serve anonymous clients. Absent unless true.

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::rules::{Rule, attach_bounds};
 use crate::spec::custom_resource;
-use crate::{Auth, Storage};
+use crate::{Auth, AutoSizedStorage};
 
 /// Bounds of `replicas`.
 pub const REPLICAS: Rule = ("self >= 1 && self <= 100", "replicas must be 1 to 100");
@@ -28,16 +28,28 @@ pub const CLUSTER_NEEDS_QUORUM: Rule = (
     "replicas must be 1, or 3 and more in mode Cluster: counter ownership needs a majority, and two members tolerate no failure",
 );
 
-/// Only members in mode `Cluster` have volumes.
+/// Members cannot join or leave a Raft group by a rolling restart.
 pub const MODE_IMMUTABLE: Rule = (
     "(self.mode == 'Cluster') == (oldSelf.mode == 'Cluster')",
     "mode cannot change to or from Cluster on an existing rate limiter: create a new one; only the counters are lost",
 );
 
+/// The Raft group needs volumes.
+const CLUSTER_NEEDS_PERSISTENCE: Rule = (
+    "self.mode != 'Cluster' || !has(self.persistence) || self.persistence.enabled",
+    "persistence cannot be turned off in mode Cluster, which keeps counter ownership on its volumes: omit it",
+);
+
+/// Before 0.7.0, a stored spec without `persistence` had no volume, so only the operator can check this rule for such a spec.
+pub const VOLUME_STAYS: Rule = (
+    "!has(self.persistence) || self.persistence.enabled || !(has(oldSelf.persistence) && oldSelf.persistence.enabled)",
+    "persistence must stay, because the volumes cannot be removed: create a new rate limiter",
+);
+
 /// Overrides are stored in the Raft group.
 pub const POLICY_API_NEEDS_CLUSTER: Rule = (
     "!has(self.policyApi) || self.mode == 'Cluster'",
-    "policyApi needs mode Cluster, which may have one replica: other modes have no volume on which to keep overrides",
+    "policyApi needs mode Cluster, which may have one replica: other modes have no Raft group in which to keep overrides",
 );
 
 /// A client must not be able to raise its own limit.
@@ -55,7 +67,7 @@ pub const SLO_CLASSES: Rule = (
 custom_resource! {
     /// A rate limit service.
     #[kube(
-        validation = crate::SIZE_ONLY_GROWS,
+        validation = crate::STATED_SIZE_ONLY_GROWS,
         kind = "RateLimiter",
         doc = "A rule-based rate limit service for Envoy (gRPC), HTTP and Redis clients.",
         status = "crate::RateLimiterStatus",
@@ -72,6 +84,8 @@ custom_resource! {
     #[x_kube(
         validation = STANDALONE_HAS_ONE_REPLICA,
         validation = CLUSTER_NEEDS_QUORUM,
+        validation = CLUSTER_NEEDS_PERSISTENCE,
+        validation = VOLUME_STAYS,
         validation = POLICY_API_NEEDS_CLUSTER,
         validation = POLICY_API_HAS_OWN_SECRET,
         validation = MODE_IMMUTABLE
@@ -81,15 +95,16 @@ custom_resource! {
         /// member (`PerMember`).
         #[serde(default)]
         pub mode: RateLimiterMode,
-        /// Number of members. Counters survive restarts only in mode `Cluster`, where the first five members vote on counter
-        /// ownership.
+        /// Number of members. In mode `Cluster`, the first five vote on counter ownership.
         #[serde(default = "default_replicas")]
         #[x_kube(validation = REPLICAS)]
         pub replicas: i32,
-        /// The volume of each member in mode `Cluster`. It holds counter ownership and the counters of limits longer than an hour.
-        /// The defaults of its fields depend on whether `storage` is stated, so state `size` and `retention` together.
-        #[serde(default = "Storage::disposable")]
-        pub storage: Storage,
+        /// Whether members keep the counters of long windows on a volume. By default they do.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub persistence: Option<RateLimiterPersistence>,
+        /// The volume of each member, for the counters of long windows, and in mode `Cluster` for counter ownership.
+        #[serde(default)]
+        pub storage: AutoSizedStorage,
         /// The rate limit rules. The default allows each `remote_address` 100 requests per second. Members reload changes atomically
         /// without a restart, and a rule keeps its usage when its `limit` or `burst` changes.
         #[serde(default = "default_rules")]
@@ -119,6 +134,28 @@ custom_resource! {
     describe {
         /// Resource requests and limits of each member. Memory is raised to what `limits.maxCounters` needs.
         resources,
+    }
+}
+
+impl RateLimiterSpec {
+    /// Whether the members have volumes.
+    #[must_use]
+    pub fn is_persistent(&self) -> bool {
+        self.persistence.as_ref().is_none_or(|it| it.enabled)
+    }
+}
+
+/// Checkpoints of the counters.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct RateLimiterPersistence {
+    /// If false, members have no volume, and a restart resets their counters. It is not for mode `Cluster`.
+    pub enabled: bool,
+}
+
+impl Default for RateLimiterPersistence {
+    fn default() -> Self {
+        Self { enabled: true }
     }
 }
 

@@ -18,6 +18,7 @@ pub(crate) use clients::{ca_digest, lagging};
 pub(crate) use protocol::{Protocol, SECURITY_PROTOCOL_ENTRY, STREAMS_VARIABLE};
 
 use crate::common::auth::PASSWORD_VOLUME;
+use crate::common::hosts::pod_host;
 use crate::common::names::CLIENT;
 use crate::overlap::state::State as OverlapState;
 use crate::{DependencyReader, Env, Owner, Platform, Pool, proxy_address};
@@ -204,6 +205,9 @@ impl Binding {
                 binding.add_port(*protocol, &host, port, &auth);
             }
         }
+        if !pool.has_shared_address {
+            binding.list_members(&member_hosts(pool, env, reader)?);
+        }
         Ok(binding)
     }
 
@@ -275,9 +279,29 @@ fn host(pool: &Pool, env: &Env, reader: &mut DependencyReader<'_>) -> Result<Str
             .map(Into::into)
             .ok_or_else(|| format!("the Service {name} has no address yet"));
     }
-    let name = format!("{}-0", pool.set);
+    pod_address(&format!("{}-0", pool.set), reader)
+}
+
+/// The host of each member, in order.
+fn member_hosts(
+    pool: &Pool,
+    env: &Env,
+    reader: &mut DependencyReader<'_>,
+) -> Result<Vec<String>, String> {
+    let pods = (0..pool.members).map(|ordinal| format!("{}-{ordinal}", pool.set));
+    let hosts = pods.map(|pod| {
+        if env.platform == Platform::Local {
+            return pod_address(&pod, reader);
+        }
+        Ok(pod_host(&pool.owner, pool.name, env, &pod))
+    });
+    // Collected first, so that every pod is requested.
+    Vec::from_iter(hosts).into_iter().collect()
+}
+
+fn pod_address(name: &str, reader: &mut DependencyReader<'_>) -> Result<String, String> {
     let address = reader
-        .get("pods", &name)
+        .get("pods", name)
         .and_then(|pod| pod["status"]["podIP"].as_str());
     address
         .map(Into::into)

@@ -107,6 +107,15 @@ impl Binding {
         }
     }
 
+    /// Replaces the one address by the hosts of members that each have their own keys.
+    pub(super) fn list_members(&mut self, hosts: &[String]) {
+        self.entries
+            .retain(|entry, _| entry != "host" && !entry.ends_with("uri"));
+        self.variables
+            .retain(|_, entry| self.entries.contains_key(entry));
+        self.set("REDIS_HOSTS", "hosts", &hosts.join(","));
+    }
+
     fn add_http(&mut self, kind: &str, uri: &str, auth: &Auth) {
         self.set(format!("{kind}_URL"), "http-uri", uri);
         match auth {

@@ -22,7 +22,8 @@ pub(crate) fn report(
     let is_tls = pools[0].tls_state.clients_use_tls();
     for (name, protocol) in kind.ports {
         let scheme = scheme(*protocol, is_tls);
-        let urls = pools.iter().filter_map(|pool| {
+        let shared = pools.iter().filter(|pool| pool.has_shared_address);
+        let urls = shared.filter_map(|pool| {
             Some(format!(
                 "{scheme}://{}:{}",
                 host(pool, env, observed)?,

@@ -42,7 +42,8 @@ pub struct CommonSpec {
     pub(crate) tls_state: TlsState,
     /// `spec.tls.allowedPeers`. Unlike the rest of `tls`, a rollback does not restore it.
     pub(crate) allowed_peers: Vec<String>,
-    /// `spec.allowedHosts`. If set, members get it as a flag, together with their DNS names.
+    /// `spec.allowedHosts`, which members get as a flag, together with their DNS names. `None` if the
+    /// kind passes the names itself.
     pub(crate) allowed_hosts: Option<Vec<String>>,
     pub(crate) allowed_origins: Vec<String>,
     pub(crate) network_policy: api::NetworkPolicy,
@@ -53,7 +54,7 @@ pub struct CommonSpec {
     pub(crate) logging: api::Logging,
     pub(crate) tracing: Option<Tracing>,
     /// `spec.rollout`.
-    pub(crate) rollout: Option<api::RolloutSpec>,
+    pub(crate) rollout: api::RolloutSpec,
     /// `spec.paused`.
     pub paused: bool,
     pub(crate) pods: Checked<api::Pods>,
@@ -117,7 +118,7 @@ impl CommonSpec {
             backup: BackupPlan::default(),
             service: raw.service.clone(),
             allowed_peers: raw.tls.allowed_peers.clone(),
-            allowed_hosts: raw.allowed_hosts.map(canonical::set),
+            allowed_hosts: Some(canonical::set(raw.allowed_hosts.unwrap_or_default())),
             allowed_origins: canonical::set(raw.allowed_origins),
             network_policy: raw
                 .network_policy
@@ -130,7 +131,7 @@ impl CommonSpec {
             tracing: raw
                 .tracing
                 .and_then(|spec| Tracing::checked(spec, raw.network_policy, errors)),
-            rollout: raw.rollout.cloned(),
+            rollout: raw.rollout.cloned().unwrap_or_default(),
             paused: raw.paused,
             pods: pods::checked(raw.pods, errors),
             pod_metadata: raw.inherited_metadata.cloned().unwrap_or_default(),
@@ -270,6 +271,8 @@ pub struct Pool {
     /// The clients that the kind itself starts, in addition to `spec.networkPolicy.clients`.
     pub(crate) own_clients: Vec<NetworkPolicyPeer>,
     pub(crate) upstream: Option<Upstream>,
+    /// Whether any member serves any client. If not, there is no client Service.
+    pub(crate) has_shared_address: bool,
     /// Whether clients rely on one address, so that `quorate up` must proxy the client Service.
     pub(crate) needs_service_proxy: bool,
     /// What they can authenticate with.
@@ -284,6 +287,8 @@ pub struct Pool {
     pub(crate) survivor: Option<String>,
     /// The rollout plan, if spec or status has one.
     pub(crate) rollout_plan: Option<RolloutPlan>,
+    /// Whether the resource is [held](crate::hold), so that the live pod template stays.
+    pub(crate) is_held: bool,
 }
 
 impl Deref for Pool {
@@ -312,6 +317,7 @@ impl Pool {
             egress_urls: Vec::new(),
             own_clients: Vec::new(),
             upstream: None,
+            has_shared_address: true,
             needs_service_proxy: false,
             credentials: Credentials::default(),
             external_port: None,
@@ -319,6 +325,7 @@ impl Pool {
             remote_peers: None,
             survivor: None,
             rollout_plan: None,
+            is_held: false,
         }
     }
 

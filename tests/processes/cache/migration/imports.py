@@ -216,7 +216,7 @@ def user_without_sync():
     secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "users"}}
     secret["stringData"] = {"users.acl": "user default off\nuser app on >sesame ~* &* +@all -@admin"}
     run(*QUORATE, "apply", "-f", "-", input=json.dumps(secret))
-    target = create("Cache", "restricted", {"acl": {"secretName": "users"}})
+    target = create("Cache", "restricted", {"acl": {"secretName": "users"}, "auth": {"anonymous": True}})
     source = Server(None)
     source.client.mset({"a": 1, "b": 2})
     assert "verified 2 keys" in Import(target, "--from", source.url, "--idle=0").output()
@@ -444,10 +444,10 @@ def tier_and_eviction():
     source.client.eval("for i = 1, 600 do redis.call('setrange', i, 100000, i) end", 0)
     source.client.save()
     file = source.directory / "dump.rdb"
-    small = create("Cache", "small", {"memory": "60Mi"})
+    small = create("Cache", "small", {"memory": "60Mi", "eviction": "S3Fifo"})
     refusal = Import(small, "-f", file, "--dry-run").output(1)
     assert "will take about 60 MiB" in refusal and "raise spec.memory to" in refusal, refusal
-    tiered = create("Cache", "tiered", {"memory": "60Mi", "tier": {"size": "256Mi"}})
+    tiered = create("Cache", "tiered", {"memory": "60Mi", "eviction": "S3Fifo", "tier": {"size": "256Mi"}})
     Import(tiered, "-f", file).output()
     assert_equal(contents(export(tiered, "valkey").url), contents(source.url))
 
@@ -455,7 +455,7 @@ def tier_and_eviction():
 def memory():
     source = Server("valkey")
     source.client.eval("for i = 1, 200000 do redis.call('setrange', i, 500, i) end", 0)
-    target = create("Cache", "measured", {})
+    target = create("Cache", "measured", {"persistence": {"enabled": False}})
     Import(target, "--from", source.url, "--idle=0").output()
     assert export(target, "valkey").client.dbsize() == 200000
     status = Path(f"/proc/{redis.from_url(url_of(target)).info()['process_id']}/status").read_text()

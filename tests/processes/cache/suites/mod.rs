@@ -11,8 +11,9 @@ mod redis_py;
 mod reference;
 
 use anyhow::Result;
+use serde_json::json;
 
-use super::{Cache, EXAMPLE, KIND};
+use super::{Cache, KIND, volatile};
 use crate::known_failures::{SuiteResult, check_both};
 use reference::Redis;
 
@@ -25,10 +26,13 @@ enum Mode {
 
 /// Starts a Cache, and returns it with its `host:port`.
 fn start_cache(mode: Mode) -> Result<(Cache, String)> {
-    let cache = match mode {
-        Mode::Standalone => Cache::start(EXAMPLE, tempfile::tempdir()?)?,
-        Mode::Cluster => Cache::of_shards(3)?,
+    let spec = match mode {
+        Mode::Standalone => json!({ "eviction": "S3Fifo" }),
+        Mode::Cluster => {
+            json!({ "mode": "Cluster", "shards": 3, "replicas": 1, "eviction": "S3Fifo" })
+        }
     };
+    let cache = Cache::of(&volatile(spec), tempfile::tempdir()?)?;
     let endpoint = cache.up.endpoints(KIND, "demo")?.remove(0);
     Ok((cache, endpoint.replace("redis://", "")))
 }

@@ -122,7 +122,8 @@ impl Keyspace {
     /// Checks a restart that the operator permits or makes.
     pub fn check_restart(&self, cluster: &Cluster, pod: &str) -> Result<()> {
         let user = &cluster.user;
-        let keeps_keys = user.get("persistence").is_some() || user.example.voters.is_some();
+        let keeps_keys =
+            !crate::operator::settings::is_volatile(user) || user.example.voters.is_some();
         let stays = |pod: &str| !is_terminating(&cluster.api.pods[pod]);
         if let Some(member) = self.members.get(pod).filter(|_| keeps_keys && stays(pod)) {
             let lost = self.only_in(member, |other| other != pod && stays(other));

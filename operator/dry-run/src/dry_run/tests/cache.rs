@@ -1,6 +1,10 @@
-//! The operator's decisions for a standalone Cache that gets a volume or replicas.
+//! The operator's decisions for a standalone Cache that gets a volume or replicas, and for a RateLimiter that gets a volume.
 
 use super::*;
+
+fn volatile() -> Value {
+    json!({ "persistence": { "enabled": false } })
+}
 
 /// The dry run of a change to a Cache whose member has keys, and cannot stage them.
 fn change(from: Value, to: Value, is_forced: bool) -> DryRunResult {
@@ -38,11 +42,18 @@ fn the_staging_pod_starts_before_a_member_without_persistence_is_replaced() {
     let own = json!({ "keys": 7, "staging": {} });
     let tier = json!({ "size": "64Mi" });
     for (from, to) in [
-        (json!({}), json!({ "persistence": {} })),
-        (json!({}), json!({ "mode": "Replicated", "replicas": 2 })),
+        (volatile(), json!({ "memory": "512Mi" })),
         (
-            json!({ "tier": tier }),
-            json!({ "tier": tier, "persistence": {} }),
+            volatile(),
+            json!({ "mode": "Replicated", "persistence": {} }),
+        ),
+        (
+            volatile(),
+            json!({ "mode": "Replicated", "persistence": { "enabled": false } }),
+        ),
+        (
+            json!({ "tier": tier, "eviction": "Lru", "persistence": { "enabled": false } }),
+            json!({ "tier": tier, "eviction": "Lru", "persistence": {} }),
         ),
     ] {
         let result = change_with(&own, from, to, false);
@@ -58,16 +69,30 @@ fn the_staging_pod_starts_before_a_member_without_persistence_is_replaced() {
 fn keys_that_are_only_in_memory_are_not_dropped_unasked() {
     for to in [
         json!({ "persistence": {} }),
-        json!({ "mode": "Replicated", "replicas": 2 }),
+        json!({ "mode": "Replicated", "persistence": {} }),
     ] {
-        let result = change(json!({}), to.clone(), false);
+        let result = change(volatile(), to.clone(), false);
         let kinds: Vec<_> = result.actions.iter().map(|action| &action.kind).collect();
         assert_eq!(kinds, [&ActionKind::Refuse("RestartBlocked".into())]);
         assert!(
             result.objects.is_empty() && !result.final_state.is_ready,
             "{result:#?}"
         );
-        let result = change(json!({}), to, true);
+        let result = change(volatile(), to, true);
         assert!(result.final_state.is_ready, "{result:#?}");
     }
+}
+
+#[test]
+fn a_rate_limiter_without_a_volume_gets_a_new_stateful_set() {
+    let kind = all().find(|it| it.names().kind == "RateLimiter").unwrap();
+    let mut old = resource(kind, &[1], 1);
+    old["spec"] = volatile();
+    let (status, state) = settled(kind, old, InitialState::default());
+    let mut new = resource(kind, &[1], 2);
+    new["spec"] = json!({});
+    new["status"] = status;
+    let result = of(kind, new, state);
+    assert!(result.final_state.is_ready, "{result:#?}");
+    assert_eq!(targets(&result, &ActionKind::Start), ["a-rlm-0"]);
 }

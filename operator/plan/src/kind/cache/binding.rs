@@ -13,13 +13,14 @@ pub(super) const BINDING: BindingSpec = BindingSpec {
     authenticate,
 };
 
-/// Any user of an ACL file may be an administrator, so none is a default.
+/// The default login is that of `spec.auth`. Any user of an ACL file may be an administrator, so none takes its place.
 fn authenticate(request: &Request<'_>, reader: &mut DependencyReader<'_>) -> Result<Auth, String> {
+    let has_password = request.pools[0].secret(PASSWORD_VOLUME).is_some();
     let (secret, name) = match (request.pools[0].secret(ACL_VOLUME), request.login.user) {
         (Some(secret), Some(name)) => (secret, name),
-        (Some(_), None) => return Ok(Auth::NeedsUser),
+        (Some(_), None) if !has_password => return Ok(Auth::NeedsUser),
         (None, Some(_)) => return Err("`user` needs its spec.acl".into()),
-        (None, None) => return shared_password(request, reader),
+        (_, None) => return shared_password(request, reader),
     };
     let file = reader.secret_text(secret, "users.acl")?;
     match file
@@ -31,9 +32,7 @@ fn authenticate(request: &Request<'_>, reader: &mut DependencyReader<'_>) -> Res
             name: name.into(),
             password: password.into(),
         }),
-        None if name == "default" && request.pools[0].secret(PASSWORD_VOLUME).is_some() => {
-            shared_password(request, reader)
-        }
+        None if name == "default" && has_password => shared_password(request, reader),
         None => Err(format!(
             "the Secret {secret} has no enabled user {name} with an unhashed password"
         )),

@@ -12,7 +12,7 @@ pub const EXAMPLE: Example = Example {
         field: "shards",
         members: &[1, 2, 3, 5],
     }],
-    extra_spec: "{}",
+    extra_spec: r#"{"sharding": "Client"}"#,
     voters: None,
     leader_drains: false,
     limits: &LIMITS,

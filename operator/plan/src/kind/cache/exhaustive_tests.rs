@@ -27,6 +27,10 @@ fn cache(spec: Value) -> (Desired<Caches>, Fixture) {
     (desired, fixture)
 }
 
+fn volatile_cluster() -> Value {
+    json!({ "mode": "Cluster", "shards": 2, "replicas": 1, "persistence": { "enabled": false } })
+}
+
 /// Every member that answers has keys, except an empty one.
 fn cluster_statuses(fixture: &Fixture, all: &[State], has_log: bool) -> Vec<Option<MemberStatus>> {
     let mut statuses = fixture.statuses(all, 1, Some(0));
@@ -97,10 +101,7 @@ fn check_cluster(spec: Value, has_log: bool) {
 
 #[test]
 fn keys_in_memory_go_only_while_another_member_is_in_sync() {
-    check_cluster(
-        json!({ "mode": "Cluster", "shards": 2, "replicas": 1 }),
-        false,
-    );
+    check_cluster(volatile_cluster(), false);
 }
 
 #[test]
@@ -113,7 +114,7 @@ fn keys_on_a_volume_go_only_while_another_member_is_in_sync() {
 fn a_shard_without_replicas_loses_its_keys_only_if_the_spec_has_no_persistence() {
     let all = [Healthy, Healthy];
     for (persistence, has_log, may_restart) in [
-        (Value::Null, false, true),
+        (json!({ "enabled": false }), false, true),
         (json!({}), true, true),
         // The rollout is adding persistence.
         (json!({}), false, false),
@@ -129,7 +130,7 @@ fn a_shard_without_replicas_loses_its_keys_only_if_the_spec_has_no_persistence()
 
 #[test]
 fn a_primary_that_reports_the_only_copy_waits_for_its_silent_replica_by_name() {
-    let (desired, fixture) = cache(json!({ "mode": "Cluster", "shards": 2, "replicas": 1 }));
+    let (desired, fixture) = cache(volatile_cluster());
     let all = [Healthy, SilentUnready, Healthy];
     let mut statuses = cluster_statuses(&fixture, &all, false);
     statuses[2].as_mut().unwrap().restart_blockers = vec![RestartBlocker {
@@ -143,7 +144,7 @@ fn a_primary_that_reports_the_only_copy_waits_for_its_silent_replica_by_name() {
 
 #[test]
 fn a_quarantined_member_restarts_only_while_another_has_its_keys() {
-    let (desired, fixture) = cache(json!({ "mode": "Cluster", "shards": 2, "replicas": 1 }));
+    let (desired, fixture) = cache(volatile_cluster());
     for (other, restarts) in [(Healthy, true), (SilentUnready, false)] {
         let all = [Healthy, other, Unready];
         let mut statuses = cluster_statuses(&fixture, &all, false);

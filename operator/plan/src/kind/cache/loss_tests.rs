@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::Caches;
 use crate::fake::healthy_member;
 use crate::{
-    AnyDesired, BACKUP, Desired, Env, OWNER_UID, Observed, Platform, RELEASE_BACKUPS,
+    AnyDesired, BACKUP, Desired, Env, Event, OWNER_UID, Observed, Platform, RELEASE_BACKUPS,
     StatusResponse,
 };
 
@@ -21,6 +21,7 @@ struct Scenario {
     now: Timestamp,
     /// The losses that every member reports.
     losses: Value,
+    lossy_failovers: Value,
     /// The identity of each member's volume; `-` while it is not ready.
     volumes: &'static str,
 }
@@ -34,13 +35,14 @@ impl Scenario {
             }),
             now: Timestamp::UNIX_EPOCH,
             losses: json!([]),
+            lossy_failovers: json!([]),
             volumes,
         };
         assert_eq!(this.reconcile(), 0);
         this
     }
 
-    /// Stores the next status a minute later, and returns the number of `DataReset` events.
+    /// Stores the next status a minute later, and returns the number of events about a loss.
     fn reconcile(&mut self) -> usize {
         self.now += SignedDuration::from_mins(1);
         let env = Env {
@@ -54,7 +56,8 @@ impl Scenario {
         let decision = desired.decide(&self.observed(), self.now);
         self.resource["status"] = decision.status.json();
         let events = decision.events.iter();
-        events.filter(|it| it.reason.name() == "DataReset").count()
+        let is_loss = |it: &&Event| ["DataReset", "LossyFailover"].contains(&it.reason.name());
+        events.filter(is_loss).count()
     }
 
     fn observed(&self) -> Observed {
@@ -71,7 +74,7 @@ impl Scenario {
                 backup: Some(BackupProgress::default()),
                 kind_status: Some(json!({
                     "role": format!("Primary of {ordinal}"), "layout": { "shards": shards },
-                    "dataId": volume, "shardLosses": self.losses,
+                    "dataId": volume, "shardLosses": self.losses, "lossyFailovers": self.lossy_failovers,
                 })),
                 ..healthy_member()
             };
@@ -161,7 +164,8 @@ fn the_volumes_of_a_reported_loss_do_not_count_as_another() {
 
 #[test]
 fn a_loss_from_memory_is_shown_for_an_hour_and_needs_no_release() {
-    let mut it = Scenario::new(&json!({ "mode": "Replicated", "replicas": 2 }), "aaa");
+    let spec = json!({ "mode": "Replicated", "persistence": { "enabled": false } });
+    let mut it = Scenario::new(&spec, "aaa");
     it.losses = json!([{ "shard": 0, "epoch": 2, "members": ["a-che-0", "a-che-1"] }]);
     assert_eq!((it.reconcile(), it.reconcile()), (1, 0));
     let expected = "shard 0 restarted empty at 1970-01-01T00:02:00Z, because its in-sync members \
@@ -170,4 +174,26 @@ fn a_loss_from_memory_is_shown_for_an_hour_and_needs_no_release() {
     it.now += SignedDuration::from_hours(1);
     assert_eq!((it.reconcile(), it.message()), (0, None));
     assert_eq!(it.resource["status"]["data"]["shardLosses"][0]["epoch"], 2);
+}
+
+#[test]
+fn a_lossy_failover_is_reported_once_and_outlasts_the_members_report() {
+    let spec = json!({ "mode": "Replicated", "replication": { "acknowledge": "Primary" } });
+    let mut it = Scenario::new(&spec, "aaa");
+    it.lossy_failovers =
+        json!([{ "shard": 0, "epoch": 2, "members": ["a-che-0"], "source": "a-che-1" }]);
+    assert_eq!((it.reconcile(), it.reconcile()), (1, 0));
+    it.lossy_failovers = json!([]);
+    assert_eq!(it.reconcile(), 0);
+    let expected = json!([{
+        "shard": 0, "epoch": 2, "time": "1970-01-01T00:02:00Z", "from": "a-che-0", "to": "a-che-1",
+    }]);
+    assert_eq!(it.resource["status"]["lossyFailovers"], expected);
+    let has_condition = |it: &Scenario| {
+        let conditions = it.resource["status"]["conditions"].as_array().unwrap();
+        conditions.iter().any(|it| it["type"] == "LossyFailover")
+    };
+    assert!(has_condition(&it));
+    it.now += SignedDuration::from_hours(1);
+    assert_eq!((it.reconcile(), has_condition(&it)), (0, false));
 }

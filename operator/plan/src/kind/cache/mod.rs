@@ -6,16 +6,20 @@ mod config;
 mod constants;
 mod conversion;
 mod dashboard;
-mod deletions;
+#[cfg(test)]
+mod default_tests;
 #[cfg(feature = "testing")]
 mod example;
+mod impacts;
 #[cfg(test)]
 mod loss_tests;
+mod lossy_failovers;
 mod primaries;
 mod resharding;
 mod restarts;
 mod scale;
 mod staging;
+mod upgrade;
 mod validate;
 
 #[cfg(test)]
@@ -29,6 +33,7 @@ use serde_json::Value;
 
 use crate::common::auth::with_password;
 use crate::common::connect::connect;
+use crate::common::names::CLIENT;
 use crate::group::{self, Voters};
 use crate::pool::{
     self, BackupSource, Durability, Independent, KindNames, Member, MemberSet, PhaseResult, Pool,
@@ -39,8 +44,8 @@ use crate::slo::{
     AlertCondition, AlertSpec, DiskReserve, Histogram, KindPanels, RequestClass, Series, Severity,
 };
 use crate::{
-    Decision, Desired, Env, Invalid, KindStatus, Objects, Observed, ObservedMembers, Prepared,
-    Rules, Stage, StatefulKind,
+    Decision, Desired, Env, Invalid, KindStatus, Object, Objects, Observed, ObservedMembers,
+    Prepared, Rules, Stage, StatefulKind,
 };
 
 pub use binding::parse_acl_user;
@@ -71,16 +76,22 @@ impl StatefulKind for Caches {
     const VOLATILE: &'static [&'static str] = &["keys", "usedPercent", "hitPercent"];
     const MEMBER_COUNTERS: &'static [&'static str] =
         &["keys", "usedBytes", "hits", "misses", "evicted", "clients"];
+    const CONSENT_FIELDS: &'static [&'static str] =
+        &["spec.memory", "spec.shards", "spec.eviction"];
     const REQUESTS: &'static [&'static str] = &REQUESTS;
     #[cfg(feature = "testing")]
     const EXAMPLE: &'static crate::testing::Example = &example::EXAMPLE;
+
+    fn convert_recorded_spec(spec: &mut Value) {
+        upgrade::convert_recorded_spec(spec);
+    }
 
     fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>> {
         validate(resource, env)
     }
 
-    fn deletions(old: &Cache, new: &Cache) -> Vec<crate::Deletion> {
-        deletions::of(&old.spec, &new.spec)
+    fn impacts(old: &Cache, new: &Cache) -> Vec<crate::Impact> {
+        impacts::of(&old.spec, &new.spec)
     }
 
     fn pools(valid: &ValidCache) -> Vec<Pool> {
@@ -127,6 +138,7 @@ impl StatefulKind for Caches {
         let program = config::with_acl(with_password(program, valid.auth.as_ref()), valid);
         vec![Pool {
             optional_files: Vec::from_iter(config::consent_file(valid)),
+            has_shared_address: !valid.is_sharded_by_clients,
             needs_service_proxy: valid.mode == CacheMode::Replicated,
             egress_urls: valid.origins.iter().map(|it| it.url.clone()).collect(),
             ..Pool::new(&valid.common, POOL, valid.members(), program)
@@ -237,22 +249,22 @@ impl StatefulKind for Caches {
         let mut decision = group::decide(desired, observed, now, group, Some(own), |status| {
             &mut status.group
         });
+        let failovers = lossy_failovers::record(&view, &mut decision.status, now);
+        decision.events.extend(failovers);
         if decision.stage.is_some() {
             let step = staging::clean_up(&view, &staging, observed);
             decision.actions.extend(step.actions);
             decision.events.extend(step.events);
+            let objects = observed.objects.iter();
+            let unwanted = objects.filter(|it| is_unwanted_service(view.pool, it));
+            decision.actions.extend(unwanted.map(Object::deletion));
         }
         decision
     }
 
     fn build(desired: &Desired<Self>, stage: &Stage, observed: &Observed) -> Objects<Prepared> {
-        staging::build(
-            desired.build(stage),
-            &desired.pools[0],
-            stage,
-            &desired.env,
-            observed,
-        )
+        let pool = &desired.pools[0];
+        staging::build(desired.build(stage), pool, stage, &desired.env, observed)
     }
 
     fn report_status(resource: &Cache, pools: &[&ObservedMembers<'_>], status: &mut CacheStatus) {
@@ -274,6 +286,14 @@ impl StatefulKind for Caches {
             connect(resource, "redis-cli get greeting"),
         ]
     }
+}
+
+/// Whether it is the client Service from before `sharding` was stated.
+fn is_unwanted_service(pool: &Pool, object: &Object) -> bool {
+    !pool.has_shared_address
+        && matches!(object, Object::Service(_))
+        && object.name().strip_prefix(&pool.set) == Some(CLIENT)
+        && object.metadata().deletion_timestamp.is_none()
 }
 
 /// The decision while the old pods of a [`conversion`] exist. They are standalone members.

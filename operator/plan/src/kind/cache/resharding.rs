@@ -19,7 +19,7 @@ fn wanted(resource: &Cache) -> Reshard {
     Reshard {
         generation: spec_version(&resource.metadata, status),
         shards: count(resource.spec.shards),
-        replicas: count(resource.spec.replicas),
+        replicas: count(resource.spec.replicas()),
     }
 }
 

@@ -22,8 +22,8 @@ const SLOTS: u32 = 16384;
 /// Which members must not restart now, and what clients notice of a restart.
 pub(super) fn rules(resource: &Cache, view: &View<'_>) -> RestartRules {
     let spec = &resource.spec;
-    let impact = match (spec.replicas, spec.replication.acknowledge) {
-        (0, _) if spec.persistence.is_some() => {
+    let impact = match (spec.replicas(), spec.acknowledge()) {
+        (0, _) if spec.persistence().is_some() => {
             Some("its shard has no replica and is unavailable until the pod is back")
         }
         (0, _) => Some("its shard has no replica and loses its keys"),
@@ -41,8 +41,8 @@ pub(super) fn rules(resource: &Cache, view: &View<'_>) -> RestartRules {
 
 fn risks(spec: &CacheSpec, view: &View<'_>) -> DataRisks {
     let mut risks = DataRisks::default();
-    let is_persistent = spec.persistence.is_some();
-    let has_replicas = spec.mode.has_controller() && spec.replicas > 0;
+    let is_persistent = spec.persistence().is_some();
+    let has_replicas = spec.replicas() > 0;
     // Such a spec asks for keys that last only as long as the process.
     if !is_persistent && !has_replicas {
         return risks;

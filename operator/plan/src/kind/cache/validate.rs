@@ -1,14 +1,15 @@
 //! The operator's validation of a Cache spec: the CRD's CEL rules, and the checks that they cannot express.
 
-use quorate_api::cache::{AppendFsync, CachePersistence};
+use quorate_api::cache::{AppendFsync, CachePersistence, SHARDS_NEED_CLIENT_SHARDING};
 use quorate_api::spec::{CommonFields, KindSpec};
 use quorate_api::{
-    Acknowledge, Cache, CacheAcl, CacheLimits, CacheMode, CacheOrigin, Eviction, quantity,
+    Acknowledge, Cache, CacheAcl, CacheLimits, CacheMode, CacheOrigin, Eviction, Storage, quantity,
 };
 use quorate_wire::DataSettings;
 use quorate_wire::cache::TRUNCATE_LOG;
 
 use super::constants::{NAMES, POOL};
+use super::upgrade;
 use crate::common::auth::password_secret;
 use crate::common::backup::BackupPlan;
 use crate::common::check::{Checked, ValidationErrors};
@@ -25,6 +26,7 @@ pub struct ValidCache {
     pub(super) common: CommonSpec,
     pub(super) mode: CacheMode,
     pub(super) shards: i32,
+    pub(super) is_sharded_by_clients: bool,
     pub(super) replicas: i32,
     pub(super) acknowledge: Acknowledge,
     /// In bytes.
@@ -69,7 +71,11 @@ const MEMORY_BREAKDOWN: &str = "memory plus one eighth, plus 64Mi";
 /// Checks the CRD's rules and what they cannot express, and returns all errors.
 pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>> {
     let spec = &resource.spec;
-    let mut errors = ValidationErrors::from(RULES.validate(resource));
+    let mut errors = RULES.validate(resource);
+    errors.retain(|it| {
+        it.message != SHARDS_NEED_CLIENT_SHARDING.1 || !upgrade::predates_sharding(resource)
+    });
+    let mut errors = ValidationErrors::from(errors);
     let memory = quantity::whole(&spec.memory).unwrap_or(0);
     let needed = required_memory(memory);
     let resources = with_memory(
@@ -87,33 +93,9 @@ pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>>
         .tier
         .as_ref()
         .map(|tier| quantity::whole(&tier.size).unwrap_or(0));
-    if tier_bytes > Some(quantity::whole(&spec.storage.size).unwrap_or(0) * 4 / 5) {
-        errors.add(
-            "spec.tier.size",
-            "must be at most 80% of storage.size: raise storage.size",
-        );
-    }
-    let append_fsync = spec.persistence.as_ref().and_then(|persistence| {
-        let default = spec
-            .mode
-            .has_controller()
-            .then_some(AppendFsync::EverySecond);
-        persistence.append_fsync.or(default)
-    });
-    let (saved_bytes, breakdown) = match append_fsync {
-        Some(_) => (3 * memory + 256 * MIB, "three times memory, plus 256Mi"),
-        None => (2 * memory, "twice memory"),
-    };
-    let disk_bytes = saved_bytes + tier_bytes.unwrap_or(0);
-    if spec.persistence.is_some()
-        && quantity::whole(&spec.storage.size).is_some_and(|size| size < disk_bytes)
-    {
-        let size = disk_bytes.div_ceil(MIB);
-        errors.add(
-            "spec.storage.size",
-            format!("must be at least {size}Mi with persistence: {breakdown}, plus tier.size"),
-        );
-    }
+    let persistence = spec.persistence();
+    let storage = storage(resource, memory, tier_bytes, &mut errors);
+    upgrade::check_persistence_stays(resource, &mut errors);
     for (at, origin) in spec.origins.iter().enumerate() {
         if spec.origins[..at]
             .iter()
@@ -125,8 +107,8 @@ pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>>
             );
         }
     }
-    let storage = (spec.mode.has_controller() || spec.tier.is_some() || spec.persistence.is_some())
-        .then_some(&spec.storage);
+    let storage = (spec.mode.has_controller() || spec.tier.is_some() || persistence.is_some())
+        .then_some(&storage);
     let mut common = CommonSpec::checked(NAMES, resource, raw, storage, env, &mut errors);
     let status = resource.status.as_ref().and_then(|it| it.backup.as_ref());
     common.backup = BackupPlan::checked(
@@ -149,8 +131,9 @@ pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>>
         common,
         mode: spec.mode,
         shards: spec.shards,
-        replicas: spec.replicas,
-        acknowledge: spec.replication.acknowledge,
+        is_sharded_by_clients: spec.sharding.is_some(),
+        replicas: spec.replicas(),
+        acknowledge: spec.acknowledge(),
         memory,
         eviction: spec.eviction,
         ttl_jitter_percent: spec.ttl_jitter_percent,
@@ -159,8 +142,8 @@ pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>>
         acl: spec.acl.clone(),
         notify_keyspace_events: spec.notify_keyspace_events.clone(),
         tier_bytes,
-        persistence: spec.persistence.clone(),
-        append_fsync,
+        append_fsync: persistence.as_ref().and_then(CachePersistence::fsync),
+        persistence,
         logs_to_truncate: annotations.and_then(|it| it.get(TRUNCATE_LOG)).cloned(),
         sentinel_master_name: spec.sentinel_master_name.clone(),
         is_sentinel_anonymous: spec.anonymous_sentinel == Some(true),
@@ -168,6 +151,49 @@ pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>>
         allowed_hosts,
     };
     errors.into_result(valid)
+}
+
+/// Each member's volume. A stated size must hold the tier, the snapshots and the log.
+fn storage(
+    resource: &Cache,
+    memory: u128,
+    tier_bytes: Option<u128>,
+    errors: &mut ValidationErrors,
+) -> Storage {
+    let spec = &resource.spec;
+    let persistence = spec.persistence();
+    let (saved_bytes, breakdown, remedy) = match persistence.as_ref().map(CachePersistence::fsync) {
+        None => (0, "", ""),
+        Some(None) => (2 * memory, "twice memory", ""),
+        Some(Some(_)) => (
+            3 * memory + 256 * MIB,
+            "three times memory, plus 256Mi",
+            ". Raise it, unless the cache is to stay volatile (persistence: {enabled: false}) or \
+             without a log (persistence: {appendOnly: false})",
+        ),
+    };
+    let tier = tier_bytes.unwrap_or(0);
+    let disk_bytes = saved_bytes + tier;
+    let stated = spec.storage.size.as_ref().and_then(quantity::whole);
+    if stated.is_some_and(|size| tier > size * 4 / 5) {
+        errors.add(
+            "spec.tier.size",
+            "must be at most 80% of storage.size: raise storage.size",
+        );
+    }
+    if persistence.is_some() && stated.is_some_and(|size| size < disk_bytes) {
+        let size = disk_bytes.div_ceil(MIB);
+        errors.add(
+            "spec.storage.size",
+            format!(
+                "must be at least {size}Mi with persistence: {breakdown}, plus tier.size{remedy}"
+            ),
+        );
+    }
+    let needed = disk_bytes.max(tier * 5 / 4).max(512 * MIB);
+    let status = resource.status.as_ref();
+    let current = status.and_then(|it| it.common.storage_size.as_deref());
+    spec.storage.sized(needed, current)
 }
 
 /// A member's peak memory: the keys, an eighth for tables and fragmentation, and 64 MiB for the program.

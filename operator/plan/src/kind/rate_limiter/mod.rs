@@ -3,10 +3,11 @@
 mod binding;
 mod config;
 mod constants;
+mod conversion;
 mod dashboard;
-mod deletions;
 #[cfg(feature = "testing")]
 mod example;
+mod impacts;
 mod validate;
 mod warnings;
 
@@ -17,13 +18,14 @@ use quorate_api::{
 };
 use quorate_wire::GroupRequest;
 use quorate_wire::rate_limiter::RateLimiterMemberStatus;
+use serde_json::{Value, json};
 
 use crate::common::auth::with_password;
 use crate::common::connect::{curl, data};
 use crate::group::{self, Voters};
 use crate::pool::{
     self, BackupSource, Durability, KindNames, Member, Pool, PoolName, Problem, Program, Secret,
-    saturating,
+    View, saturating,
 };
 use crate::reason::Reason;
 use crate::slo::{
@@ -54,16 +56,24 @@ impl StatefulKind for RateLimiters {
     const POOLS: &'static [PoolName] = &[POOL];
     const VOLATILE: &'static [&'static str] = &["counters", "refused"];
     const MEMBER_COUNTERS: &'static [&'static str] = &["counters", "allowed", "refused"];
+    const CONSENT_FIELDS: &'static [&'static str] = &["spec.rules"];
     const REQUESTS: &'static [&'static str] = &GroupRequest::NAMES;
     #[cfg(feature = "testing")]
     const EXAMPLE: &'static crate::testing::Example = &example::EXAMPLE;
+
+    fn convert_recorded_spec(spec: &mut Value) {
+        // A previous revision has no mode, and an undo cannot remove the volumes anyway.
+        if spec["mode"] == "Standalone" || spec["mode"] == "PerMember" {
+            spec["persistence"] = json!({ "enabled": false });
+        }
+    }
 
     fn validate(resource: &RateLimiter, env: &Env) -> Result<ValidRateLimiter, Vec<Invalid>> {
         validate(resource, env)
     }
 
-    fn deletions(old: &RateLimiter, new: &RateLimiter) -> Vec<crate::Deletion> {
-        deletions::of(&old.spec, &new.spec)
+    fn impacts(old: &RateLimiter, new: &RateLimiter) -> Vec<crate::Impact> {
+        impacts::of(&old.spec, &new.spec)
     }
 
     fn pools(valid: &ValidRateLimiter) -> Vec<Pool> {
@@ -178,7 +188,13 @@ impl StatefulKind for RateLimiters {
         observed: &Observed,
         now: Timestamp,
     ) -> Decision<RateLimiterStatus> {
-        let group = match desired.resource.spec.mode {
+        let resource = &desired.resource;
+        let old = resource.status.as_ref().map(|status| &status.common);
+        let view = View::of(&desired.pools[0], &desired.env, old, observed, now);
+        if resource.metadata.deletion_timestamp.is_none() && conversion::is_needed(&view) {
+            return conversion::decide(resource, view);
+        }
+        let group = match resource.spec.mode {
             RateLimiterMode::Standalone | RateLimiterMode::PerMember => None,
             RateLimiterMode::Cluster => Some(GROUP),
         };
@@ -205,7 +221,7 @@ impl StatefulKind for RateLimiters {
 
     /// A check, an explain request and a permit, by curl.
     fn example_commands(resource: &RateLimiter) -> Vec<String> {
-        let body = data(&serde_json::json!({ "descriptor": { "remote_address": "192.0.2.1" } }));
+        let body = data(&json!({ "descriptor": { "remote_address": "192.0.2.1" } }));
         let mut lines = vec![
             curl(resource, &format!("-i {body}"), "/api/v1/check"),
             curl(resource, &body, "/api/v1/explain"),
@@ -216,7 +232,7 @@ impl StatefulKind for RateLimiters {
             .iter()
             .flat_map(|it| &it.services);
         if let Some(service) = services.next() {
-            let body = data(&serde_json::json!({ "service": service.name }));
+            let body = data(&json!({ "service": service.name }));
             lines.push(curl(resource, &body, "/api/v1/permits"));
             lines.push(curl(resource, "", "/api/v1/services"));
         }

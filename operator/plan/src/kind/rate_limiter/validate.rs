@@ -1,6 +1,6 @@
 //! The operator's validation of a RateLimiter spec: the CRD's CEL rules, and the checks that they cannot express.
 
-use quorate_api::rate_limiter::Backpressure;
+use quorate_api::rate_limiter::{Backpressure, VOLUME_STAYS};
 use quorate_api::spec::{CommonFields, KindSpec};
 use quorate_api::{RateLimitRule, RateLimiter, RateLimiterLimits, RateLimiterMode};
 use quorate_wire::rate_limiter as wire;
@@ -12,6 +12,7 @@ use crate::common::endpoint::locate;
 use crate::common::memory::{MIB, with_memory};
 use crate::common::owner::spec_version;
 use crate::common::rules::Rules;
+use crate::maintenance::last_applied;
 use crate::pool::CommonSpec;
 use crate::{Env, Invalid};
 
@@ -78,11 +79,21 @@ pub fn validate(resource: &RateLimiter, env: &Env) -> Result<ValidRateLimiter, V
         resources: &resources,
         ..spec.common()
     };
-    let storage = (spec.mode == RateLimiterMode::Cluster).then_some(&spec.storage);
     let status = resource.status.as_ref().map(|status| &status.common);
+    let current_size = status.and_then(|it| it.storage_size.as_deref());
+    let storage = spec.storage.sized(required_disk(counters), current_size);
+    let storage = spec.is_persistent().then_some(&storage);
+    let had_volumes = || {
+        let applied = last_applied::<RateLimiter>(&serde_json::json!(resource));
+        applied.is_some_and(|it| it.spec.is_persistent())
+    };
+    if !spec.is_persistent() && had_volumes() {
+        errors.add("spec.persistence", VOLUME_STAYS.1);
+    }
+    let common = CommonSpec::checked(NAMES, resource, raw, storage, env, &mut errors);
     let valid = ValidRateLimiter {
         auth: password_secret(&spec.auth, &common.owner.base_name()),
-        common: CommonSpec::checked(NAMES, resource, raw, storage, env, &mut errors),
+        common,
         mode: spec.mode,
         replicas: spec.replicas,
         generation: spec_version(&resource.metadata, status),
@@ -150,6 +161,11 @@ fn backpressure(
         }
     }
     backpressure
+}
+
+/// A member's peak disk use: two checkpoints, and 256 MiB for the Raft log and the free-space reserve.
+fn required_disk(counters: u128) -> u128 {
+    2 * counters * BYTES_PER_COUNTER + 256 * MIB
 }
 
 /// A member's peak memory: the counters, and 128 MiB for connections and the program.

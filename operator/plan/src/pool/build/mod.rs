@@ -34,7 +34,10 @@ use crate::{Env, Object, PoolStage};
 
 /// The objects of a stage, in the order of application. `pools` are all pools of the resource.
 pub(crate) fn build(pool: &Pool, pools: &[Pool], stage: &PoolStage, env: &Env) -> Vec<Object> {
-    let services = [Some(services::peers(pool)), services::client(pool, env)];
+    let services = [
+        Some(services::peers(pool)),
+        services::client(pool, env).filter(|_| pool.has_shared_address),
+    ];
     let mut config = config::config_map(pool);
     // While a change from plaintext is reverted, pods of the previous revision still read the file.
     if allowed_peers::is_needed(pool) || pool.tls_state.is_changing() {

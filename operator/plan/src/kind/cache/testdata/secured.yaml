@@ -6,6 +6,7 @@ metadata:
   namespace: default
 spec:
   shards: 3
+  sharding: Client
   memory: 4Gi
   eviction: Lru
   tls: { secretName: certificates }
