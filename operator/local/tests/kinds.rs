@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::future::ready;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::{Arc, LazyLock, Mutex};
@@ -16,8 +16,11 @@ use std::time::{Duration, Instant};
 use axum::body::Bytes;
 use axum::http::{Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
+use axum::serve::Listener;
 use axum::{Json, Router};
 use fastrand::Rng;
+use k8s_openapi::api::core::v1::Secret;
+use quorate_certificates::{Credentials, Pem, crypto_provider};
 use quorate_local::{
     Images, Node, ObjectKey, Options, ResourceTypes, RunMode, StateDir, Up, exec_member,
 };
@@ -25,8 +28,12 @@ use quorate_plan::testing::{self, FakeMembers};
 use quorate_plan::{APP, AnyKind};
 use quorate_wire::GroupRequest;
 use serde_json::{Value, json};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::ServerConfig;
+use tokio_rustls::rustls::sign::SingleCertAndKey;
+use tokio_rustls::server::TlsStream;
 
 const LAUNCH: &str = "launch";
 
@@ -36,8 +43,8 @@ const NAME: &str = "demo";
 /// Longer than any machine needs.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Where members listen for the operator and for probes.
-const PORTS: [u16; 2] = [7072, 7073];
+const ADMIN_PORT: u16 = 7072;
+const HEALTH_PORT: u16 = 7073;
 
 static TYPES: LazyLock<ResourceTypes> = LazyLock::new(|| ResourceTypes::of(&testing::KINDS));
 
@@ -185,7 +192,7 @@ impl World {
             let fresh = Rng::new().u64(1..);
             members.lock().unwrap().start(&name, &disk, &version, fresh);
             let address = text(&pod["status"]["podIP"]).parse().unwrap();
-            let server_tasks = serve(members, &name, address).await;
+            let server_tasks = serve(members, &name, address, acceptor(node, kind)).await;
             let uid = text(&pod["metadata"]["uid"]);
             self.serving.insert(name, (uid, server_tasks));
         }
@@ -206,19 +213,66 @@ fn running(node: &Node, kind: &dyn AnyKind) -> BTreeMap<String, Value> {
     named.collect()
 }
 
-/// Serves a fake member until the set is dropped.
-async fn serve(members: &Shared, pod: &str, address: IpAddr) -> JoinSet<()> {
-    let mut server_tasks = JoinSet::new();
-    for port in PORTS {
-        let listener = TcpListener::bind((address, port)).await.unwrap();
-        let (members, pod) = (Arc::clone(members), pod.to_owned());
-        let handler = move |method: Method, uri: Uri, body: Bytes| {
-            let mut members = members.lock().unwrap();
-            ready(answer(&mut members, &pod, &method, uri.path(), &body))
-        };
-        let router = Router::new().fallback(handler);
-        server_tasks.spawn(async move { axum::serve(listener, router).await.unwrap() });
+/// Mutual TLS with the certificate that the operator has issued.
+fn acceptor(node: &Node, kind: &dyn AnyKind) -> TlsAcceptor {
+    let tls = kind.tls_state(&node.store.get(&key(kind)).unwrap());
+    let secret: Secret = node
+        .store
+        .get_as("secrets", "default", tls.secret().unwrap())
+        .unwrap();
+    let data = secret.data.unwrap();
+    let credentials = Credentials::read(Pem {
+        certificate: &data["tls.crt"].0,
+        key: &data["tls.key"].0,
+        authority: &data["ca.crt"].0,
+    })
+    .unwrap();
+    let config = ServerConfig::builder_with_provider(crypto_provider().into())
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_client_cert_verifier(credentials.clients)
+        .with_cert_resolver(Arc::new(SingleCertAndKey::from(credentials.own)));
+    Arc::new(config).into()
+}
+
+struct TlsListener(TcpListener, TlsAcceptor);
+
+impl Listener for TlsListener {
+    type Io = TlsStream<TcpStream>;
+    type Addr = SocketAddr;
+
+    async fn accept(&mut self) -> (Self::Io, Self::Addr) {
+        loop {
+            let (stream, address) = self.0.accept().await.unwrap();
+            // The operator may give up a request during the handshake.
+            if let Ok(stream) = self.1.accept(stream).await {
+                return (stream, address);
+            }
+        }
     }
+
+    fn local_addr(&self) -> std::io::Result<Self::Addr> {
+        self.0.local_addr()
+    }
+}
+
+/// Serves a fake member until the set is dropped.
+async fn serve(members: &Shared, pod: &str, address: IpAddr, tls: TlsAcceptor) -> JoinSet<()> {
+    let (members, pod) = (Arc::clone(members), pod.to_owned());
+    let handler = move |method: Method, uri: Uri, body: Bytes| {
+        let mut members = members.lock().unwrap();
+        ready(answer(&mut members, &pod, &method, uri.path(), &body))
+    };
+    let router = Router::new().fallback(handler);
+    let admin = TlsListener(TcpListener::bind((address, ADMIN_PORT)).await.unwrap(), tls);
+    let admin = axum::serve(admin, router.clone());
+    let health = axum::serve(
+        TcpListener::bind((address, HEALTH_PORT)).await.unwrap(),
+        router,
+    );
+    let mut server_tasks = JoinSet::new();
+    server_tasks.spawn(async move { admin.await.unwrap() });
+    server_tasks.spawn(async move { health.await.unwrap() });
     server_tasks
 }
 
