@@ -104,7 +104,7 @@ fn scale_sets_the_size_and_rejects_invalid_ones() {
 fn scale_says_that_it_changes_the_shards_of_a_cache() {
     let mut host = Host::new();
     let file = host.folder.path().join("cache.yaml");
-    let cache = "apiVersion: quorate.dev/v1alpha1\nkind: Cache\nmetadata: {name: keys}\nspec: {paused: true}\n";
+    let cache = "apiVersion: quorate.dev/v1alpha1\nkind: Cache\nmetadata: {name: keys}\nspec: {paused: true, sharding: Client}\n";
     std::fs::write(&file, cache).unwrap();
     host.start_three();
     host.ok("apply", &["-f", file.to_str().unwrap()]);

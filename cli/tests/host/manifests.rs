@@ -140,8 +140,8 @@ fn the_plan_of_a_new_resource_reports_no_drift_and_ends_ready() {
     }
 }
 
-/// The defaults that a reference page gives for spec fields, as JSON pointers. A field with two has the one for this case.
-fn documented_defaults(kind: &str, with_storage: bool) -> Vec<(String, Value)> {
+/// The defaults that a reference page gives for spec fields, as JSON pointers.
+fn documented_defaults(kind: &str) -> Vec<(String, Value)> {
     let page = fs::read_to_string(format!("../docs/reference/{}.md", kind.to_lowercase()));
     let mut page = page.unwrap();
     let common = fs::read_to_string("../docs/reference/common-fields.md").unwrap();
@@ -153,9 +153,7 @@ fn documented_defaults(kind: &str, with_storage: bool) -> Vec<(String, Value)> {
     let defaults = rows.filter_map(|row| {
         let cells: Vec<_> = row.split(" | ").collect();
         let field = cells[0].split('`').nth(1)?;
-        let mut values = cells.get(2)?.split('`').skip(1).step_by(2);
-        let first = values.next()?;
-        let value = values.nth(1).filter(|_| with_storage).unwrap_or(first);
+        let value = cells.get(2)?.split('`').nth(1)?;
         let pointer = format!("/{}", field.replace('.', "/"));
         Some((pointer, serde_json::from_str(value).unwrap()))
     });
@@ -175,7 +173,7 @@ fn a_stored_resource_has_the_defaults_of_its_reference_page() {
             host.ok("apply", &["-f", &write(&host, "r.yaml", text)]);
             let stored = host.json(&[kind, name]);
             let mut storage_fields = 0;
-            for (pointer, default) in documented_defaults(kind, name == "partial") {
+            for (pointer, default) in documented_defaults(kind) {
                 // A field of an optional block or of a list item has no value here.
                 if let Some(value) = stored
                     .pointer(&pointer)
@@ -185,7 +183,9 @@ fn a_stored_resource_has_the_defaults_of_its_reference_page() {
                     storage_fields += usize::from(pointer.starts_with("/spec/storage/"));
                 }
             }
-            assert!(storage_fields >= 3, "{kind} {name}");
+            // The operator sizes the volumes of the other kinds.
+            let has_size = ["RaftCluster", "CommitLog"].contains(&kind);
+            assert!(storage_fields >= 2 + usize::from(has_size), "{kind} {name}");
         }
     }
 }
