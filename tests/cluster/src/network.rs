@@ -89,7 +89,8 @@ pub fn remove() -> Result<()> {
     // `ip netns add` mounts this folder; it is not needed once it holds no namespace.
     let folder = Path::new(NAMESPACES);
     if folder.exists() && folder.read_dir()?.next().is_none() {
-        run("umount", &[NAMESPACES])?;
+        // It is no mount point if the cluster was started in another mount namespace.
+        _ = run("umount", &[NAMESPACES]);
         std::fs::remove_dir(folder)?;
     }
     Ok(())
