@@ -1,12 +1,13 @@
 //! Kubernetes test: the generated NetworkPolicy follows `spec.networkPolicy`. The module `network` sends packets.
 
 use anyhow::{Result, ensure};
+use quorate_testkit::condition;
 use serde_json::{Value, json};
 
 use crate::cluster::wait;
 use crate::resource::Resource;
 
-/// Narrows, widens, disables and enables the policy `name` of a Ready resource.
+/// Narrows, omits, disables and enables the policy `name` of a Ready resource.
 pub fn check(resource: &Resource, name: &str) -> Result<()> {
     let cluster = &resource.cluster;
     let policy = || {
@@ -28,9 +29,16 @@ pub fn check(resource: &Resource, name: &str) -> Result<()> {
         json!({ "clients": [app], "egress": [egress] }),
         &|spec| spec["ingress"][0]["from"][1] == app && spec["egress"][2]["to"] == egress["to"],
     )?;
-    change("the policy is the default", Value::Null, &|spec| {
-        *spec == default
+    resource.patch(&json!({ "networkPolicy": null }))?;
+    wait("the edit is held", || {
+        let held = resource.resource()?;
+        let is_held = condition(&held, "Stalled").is_some_and(|it| it.1 == "ConsentRequired");
+        Ok(is_held.then_some(()))
     })?;
+    ensure!(
+        policy()?["ingress"][0]["from"][1] == app,
+        "an omitted field opened the policy"
+    );
     change(
         "the policy is deleted",
         json!({ "enabled": false }),
