@@ -75,9 +75,10 @@ fn verify_part(part: &Fixture, quorate: &Path, consents: bool) -> Result<usize> 
     part.restore(&state)?;
     let mut up = Up::start_secure(quorate, &state, &[])?;
     if consents {
-        part.consent(&up)?;
+        part.verify_with_consent(&up)?;
+    } else {
+        part.verify(&up)?;
     }
-    part.verify(&up)?;
     up.stop(Signal::TERM, DEADLINE)?;
     part.verify_backups(quorate, &state)
 }
@@ -368,9 +369,10 @@ fn upgrade_from<W: Workload>(
     };
     let start_with_binding = || {
         // A StreamProcessor's load goes to its brokers, which stay held.
-        let credentials = match has_brokers {
-            true => Credentials::default(),
-            false => wait_for_credentials(&up, &kind)?,
+        let credentials = if has_brokers {
+            Credentials::default()
+        } else {
+            wait_for_credentials(&up, &kind)?
         };
         Load::start_slow_as(
             name,

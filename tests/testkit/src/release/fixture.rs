@@ -151,6 +151,11 @@ impl Fixture {
     /// Names the first difference.
     pub fn verify(&self, up: &Up) -> Result<()> {
         self.verify_contents(up)?;
+        self.verify_objects(up)?;
+        self.finish_work(up)
+    }
+
+    fn verify_objects(&self, up: &Up) -> Result<()> {
         let expected = self.expected()?;
         up.wait("the same objects", DEADLINE, || {
             let mut found = objects(up)?;
@@ -160,8 +165,11 @@ impl Fixture {
                 found.retain(|name, _| services.get(name).is_some());
             }
             compare("objects", &expected["objects"], &found).map(|()| true)
-        })?;
-        for case in cases_in(&expected["resources"])? {
+        })
+    }
+
+    fn finish_work(&self, up: &Up) -> Result<()> {
+        for case in cases_in(&self.expected()?["resources"])? {
             if let Some(work) = case.open_work {
                 (work.finish)(up, &case).with_context(|| case.key())?;
             }
@@ -169,13 +177,31 @@ impl Fixture {
         Ok(())
     }
 
-    /// Checks that the held resources serve what the release stored, and then adds the lines that
-    /// keep their behaviour to each manifest. The members then restart to move to mutual TLS.
+    /// Like [`Self::verify`], but before it finishes the work, it completes the manifests of the held
+    /// resources, and compares their contents again once they have moved to mutual TLS.
     ///
     /// # Errors
-    /// When a resource is not held, or its contents differ.
-    pub fn consent(&self, up: &Up) -> Result<()> {
+    /// When a resource is not held, or names the first difference.
+    pub fn verify_with_consent(&self, up: &Up) -> Result<()> {
         self.verify_contents(up)?;
+        self.verify_objects(up)?;
+        self.consent(up)?;
+        self.verify_contents(up)?;
+        // A volatile member gains a claim, and for that a new StatefulSet.
+        let claims = "persistentvolumeclaims";
+        let (expected, found) = (self.expected()?, objects(up)?);
+        for (name, claim) in expected["objects"][claims]
+            .as_object()
+            .into_iter()
+            .flatten()
+        {
+            compare(name, claim, &found[claims][name])?;
+        }
+        self.finish_work(up)
+    }
+
+    /// Adds the lines that keep its behaviour to each resource's manifest.
+    fn consent(&self, up: &Up) -> Result<()> {
         let file = tempfile::NamedTempFile::new()?;
         for case in cases_in(&self.expected()?["resources"])? {
             let mut resource = up.get(case.kind, case.name)?;
