@@ -191,7 +191,7 @@ impl Reader {
                 "{label} is skipped: `quorate up` needs no namespaces, and on Kubernetes kubectl creates and deletes them"
             ));
         }
-        let warnings = self.schemas.warnings(&document).into_iter();
+        let warnings = Schemas::warnings(&document).into_iter();
         let warnings = warnings.map(|text| format!("{label}: {text}"));
         self.manifest.warnings.extend(warnings);
         self.manifest.documents.push(document);

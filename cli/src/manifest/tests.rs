@@ -283,25 +283,3 @@ fn an_error_is_short_however_long_the_input() {
         assert!(printed.len() < 1_100, "{printed}");
     }
 }
-
-#[test]
-fn a_partial_storage_block_warns_of_each_default_that_it_changes() {
-    let warnings = |kind: &str, spec: &str| {
-        let text = resource(kind, &format!("spec: {spec}"));
-        try_read(text).unwrap().warnings
-    };
-    let retention = "retention: {whenDeleted: Delete, whenScaled: Retain}";
-    for kind in ["Cache", "RateLimiter"] {
-        let printed = warnings(kind, &format!("{{storage: {{{retention}}}}}"));
-        let expected = "spec.storage.size defaults to 10Gi instead of 1Gi for a new resource";
-        assert!(
-            printed.len() == 1 && printed[0].contains(expected),
-            "{printed:?}"
-        );
-        assert_eq!(warnings(kind, "{storage: {size: 2Gi}}").len(), 2);
-        assert_eq!(warnings(kind, "{}"), [""; 0]);
-        let complete = format!("{{storage: {{size: 2Gi, {retention}}}}}");
-        assert_eq!(warnings(kind, &complete), [""; 0]);
-    }
-    assert_eq!(warnings("RaftCluster", "{storage: {size: 2Gi}}"), [""; 0]);
-}

@@ -67,6 +67,15 @@ fn assess(object: &Value) -> (State, String) {
     if ready["reason"] == "InvalidSpec" {
         return (State::Failed, format!("the spec is invalid: {cause}"));
     }
+    let mut conditions = status["conditions"].as_array().into_iter().flatten();
+    if let Some(held) =
+        conditions.find(|it| it["type"] == "Stalled" && it["reason"] == "ConsentRequired")
+    {
+        return (
+            State::Failed,
+            held["message"].as_str().unwrap_or_default().to_owned(),
+        );
+    }
     let state = match status["rollout"]["progress"]["phase"].as_str() {
         Some("RolledBack") => State::Failed,
         Some("Paused") => State::Done,

@@ -148,6 +148,7 @@ mod tests {
     mod cache;
     mod commit_log;
     mod geo_store;
+    mod hold;
     mod inherited_metadata;
     mod job_queue;
     mod kubernetes;

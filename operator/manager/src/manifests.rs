@@ -76,7 +76,7 @@ pub fn manifests(image: &str, kinds: Registry) -> serde_json::Result<Vec<Value>>
             &["create", "delete", "deletecollection", "patch", "update"],
             kinds,
         ))?,
-        to_value(deletion::policy(kinds)?)?,
+        to_value(deletion::policy(kinds))?,
         to_value(deletion::binding())?,
         to_value(deployment(image))?,
         to_value(PodDisruptionBudget {

@@ -35,8 +35,10 @@ use crate::common::auth::password_secret;
 use crate::common::claim_owner::restore_adoption;
 use crate::common::names::set_name;
 use crate::common::rules::Rules;
-use crate::deletion::{self, Deletion};
+use crate::defaults;
 use crate::history;
+use crate::hold::{self, Hold};
+use crate::impact::{self, Impact};
 use crate::kstatus::with_default_status;
 use crate::maintenance::{self, Maintenance};
 use crate::overlap::{self, OverlapStep, Rotation};
@@ -94,6 +96,9 @@ pub trait StatefulKind: Send + Sync + 'static {
     const BINDING: &'static BindingSpec = &BindingSpec::HTTP;
     /// The other resource that its spec may name.
     const REFERENCE: Option<Reference> = None;
+    /// The fields of [`StatefulKind::impacts`] that have a default, such as `spec.limits.maxRecords`.
+    /// The CRD leaves their defaults to the operator, which can then tell whether they are stated.
+    const CONSENT_FIELDS: &'static [&'static str] = &[];
     /// The fixture for tests that run over all kinds.
     #[cfg(feature = "testing")]
     const EXAMPLE: &'static crate::testing::Example;
@@ -132,9 +137,9 @@ pub trait StatefulKind: Send + Sync + 'static {
     fn validate_update(_old: &Self::Resource, _new: &Self::Resource) -> Result<(), Invalid> {
         Ok(())
     }
-    /// The stored data that an edit deletes, apart from backups and retained volumes. `old` has the
+    /// What an edit costs, apart from the blocks that all kinds have. `old` has the
     /// spec that the members run, and the status. `new` may be invalid.
-    fn deletions(old: &Self::Resource, new: &Self::Resource) -> Vec<Deletion>;
+    fn impacts(old: &Self::Resource, new: &Self::Resource) -> Vec<Impact>;
     /// The pools that a spec asks for, in the order of [`StatefulKind::pool_names`].
     fn pools(valid: &Self::Valid) -> Vec<Pool>;
     /// Which members of the first pool vote. `None` if they form no Raft group.
@@ -271,6 +276,8 @@ pub struct Desired<K: StatefulKind + ?Sized> {
     pub pools: Vec<Pool>,
     /// The environment that it was validated against.
     pub env: Env,
+    /// Set if `resource` has the spec that the members run, in place of the stored one.
+    hold: Option<Hold>,
 }
 
 impl<K: StatefulKind + ?Sized> Desired<K> {
@@ -289,7 +296,18 @@ impl<K: StatefulKind + ?Sized> Desired<K> {
             resource,
             valid,
             env: env.clone(),
+            hold: None,
         })
+    }
+
+    /// The state that a resource keeps until these errors are corrected. `None` if the spec that
+    /// it runs is not valid either.
+    fn held(resource: &Value, errors: &[Invalid], env: &Env) -> Option<Self> {
+        let mut held = Self::of(read::<K>(&hold::running_resource(resource))?, env).ok()?;
+        let mut stored = held.resource.status()?.clone();
+        hold::hold_pools(&mut held.pools, KindStatus::common(&mut stored));
+        held.hold = Some(Hold::new(errors));
+        Some(held)
     }
 
     /// A setting that needs TLS, such as a public replication port, is unsafe until plaintext ends.
@@ -322,25 +340,16 @@ impl<K: StatefulKind + ?Sized> Desired<K> {
         let Some(first) = pools.first() else {
             return pools;
         };
-        let requested = || {
-            let objectives = slo::objectives(&pools, &K::classes());
-            let pools = tls_transition::apply(pools.clone(), status);
-            (revision::template(&pools, env), objectives)
-        };
-        let (spec, release) = (first.rollout.as_ref(), &first.release);
-        let rollout_plan = RolloutPlan::of(spec, release, requested, resource.meta(), status);
-        let stable = status.filter(|_| {
-            rollout_plan
-                .as_ref()
-                .is_some_and(|rollout_plan| rollout_plan.is_rolled_back)
-        });
-        if let Some(stable) = stable {
+        let objectives = slo::objectives(&pools, &K::classes());
+        let template = revision::template(&tls_transition::apply(pools.clone(), status), env);
+        let rollout_plan = RolloutPlan::of(first, template, objectives, resource.meta(), status);
+        if let Some(stable) = status.filter(|_| rollout_plan.is_rolled_back) {
             pools = revision::rolled_back_pools(pools, stable, |spec| {
                 Self::pools_of_stable_spec(resource, spec, env)
             });
         }
         for pool in &mut pools {
-            pool.rollout_plan.clone_from(&rollout_plan);
+            pool.rollout_plan = Some(rollout_plan.clone());
         }
         tls_transition::apply(pools, status)
     }
@@ -431,6 +440,7 @@ impl<K: StatefulKind + ?Sized> Desired<K> {
         let backup = status.backup().and_then(|it| it.as_ref()).zip(due);
         let backup = backup.and_then(|(it, due)| warnings::failing_backup(it, due, stored));
         let all = [
+            self.hold.as_ref().map(Hold::warning),
             warnings::missing_object(observed),
             backup,
             warnings::pending_load_balancer(observed, &self.env, now),
@@ -511,13 +521,15 @@ pub trait AnyKind: Send + Sync {
     fn warnings(&self, _resource: &Value) -> Vec<String> {
         Vec::new()
     }
-    /// The stored data that is deleted if `new` replaces `old`, the stored resource with its status.
-    fn deletions(&self, old: &Value, new: &Value) -> Vec<Deletion>;
+    /// What is lost if `new` replaces `old`, the stored resource with its status.
+    fn impacts(&self, old: &Value, new: &Value) -> Vec<Impact>;
     /// See [`StatefulKind::BINDING`].
     fn binding_spec(&self) -> Option<&'static BindingSpec> {
         None
     }
     fn crd(&self) -> CustomResourceDefinition;
+    /// Adds the defaults of [`StatefulKind::CONSENT_FIELDS`] to a stored resource.
+    fn fill_defaults(&self, _resource: &mut Value) {}
     /// See [`StatefulKind::NAMES`].
     fn kind_names(&self) -> KindNames;
     /// What the StatefulSets of a new resource of this name are called, in the order of [`StatefulKind::POOLS`].
@@ -539,8 +551,19 @@ pub trait AnyKind: Send + Sync {
     fn reference(&self) -> Option<Reference> {
         None
     }
-    /// Reads and checks a resource.
+    /// Reads and checks a resource. If it is valid but lacks a consent, the result is
+    /// [held](AnyDesired::hold).
     fn validate(&self, resource: &Value, env: &Env) -> Result<Box<dyn AnyDesired>, Rejected>;
+    /// Holds a resource with these validation errors, if they may come from defaults that have
+    /// changed since its members were started.
+    fn hold(
+        &self,
+        _resource: &Value,
+        _errors: &[Invalid],
+        _env: &Env,
+    ) -> Option<Box<dyn AnyDesired>> {
+        None
+    }
     /// The status of an invalid resource, whose pods keep running. `None` if it does not match the schema.
     fn invalid_status(
         &self,
@@ -613,6 +636,10 @@ impl fmt::Debug for dyn AnyKind {
 pub trait AnyDesired: Send + Sync {
     /// The resource's metadata.
     fn metadata(&self) -> &ObjectMeta;
+    /// What the manifest lacks, if this is the spec that the members run instead of the stored one.
+    fn hold(&self) -> Option<&str> {
+        None
+    }
     /// The JSON merge patch of the spec that rolls back to the previous revision, if one is recorded.
     fn undo_patch(&self) -> Option<Value>;
     /// See [`StatefulKind::decide`].
@@ -627,6 +654,9 @@ pub trait AnyDesired: Send + Sync {
     fn build_observed(&self, stage: &Stage, _observed: &Observed) -> Objects<Prepared> {
         self.build(stage)
     }
+    /// Closes the NetworkPolicies among `objects` if other policies isolate their pods.
+    /// [`AnyDesired::build_observed`] includes this.
+    fn isolate(&self, objects: Objects<Prepared>, observed: &Observed) -> Objects<Prepared>;
     /// What a client needs to connect, or why that is not known.
     fn binding(
         &self,
@@ -714,6 +744,25 @@ fn read<K: StatefulKind + ?Sized>(resource: &Value) -> Option<K::Resource> {
     serde::Deserialize::deserialize(resource).ok()
 }
 
+/// Whether an invalid spec is the one that the members run, and is valid, once its absent fields
+/// mean what they did before 0.7.0. Its `auth` and `tls` may have been stated since.
+fn is_unedited_old_spec<K: StatefulKind>(resource: &Value, env: &Env) -> bool {
+    let mut converted = resource.clone();
+    K::convert_recorded_spec(&mut converted["spec"]);
+    let mut running = hold::running_resource(resource);
+    for field in ["auth", "tls"] {
+        running["spec"][field] = resource["spec"][field].clone();
+    }
+    if let Some(spec) = running["spec"].as_object_mut() {
+        spec.retain(|_, value| !value.is_null());
+    }
+    let json = |it: &K::Resource| serde_json::json!(it.spec());
+    let both = read::<K>(&converted).zip(read::<K>(&running));
+    both.is_some_and(|(converted, running)| {
+        json(&converted) == json(&running) && Desired::<K>::of(converted, env).is_ok()
+    })
+}
+
 /// The resource's name with its kind's tag.
 fn base_name<K: StatefulKind + ?Sized>(resource: &K::Resource) -> String {
     let name = resource.meta().name.as_deref().unwrap_or_default();
@@ -734,8 +783,20 @@ where
     }
 
     fn crd(&self) -> CustomResourceDefinition {
-        let generate = || with_default_status(K::Resource::crd());
+        let generate = || {
+            with_default_status(defaults::without_defaults(
+                K::Resource::crd(),
+                K::CONSENT_FIELDS,
+            ))
+        };
         self.crd.get_or_init(generate).clone()
+    }
+
+    fn fill_defaults(&self, resource: &mut Value) {
+        if let Some(parsed) = read::<K>(resource) {
+            let complete = serde_json::json!({ "spec": parsed.spec() });
+            defaults::fill(resource, &complete, K::CONSENT_FIELDS);
+        }
     }
 
     fn reference(&self) -> Option<Reference> {
@@ -750,13 +811,17 @@ where
         read::<K>(resource).map_or_else(Vec::new, |resource| K::warnings(&resource))
     }
 
-    fn deletions(&self, old: &Value, new: &Value) -> Vec<Deletion> {
-        let Some((old, new)) = read::<K>(&deletion::in_effect(old)).zip(read::<K>(new)) else {
+    fn impacts(&self, old: &Value, new: &Value) -> Vec<Impact> {
+        let written = &new["spec"];
+        let Some((old, new)) = read::<K>(&impact::in_effect(old)).zip(read::<K>(new)) else {
             return Vec::new();
         };
         let [old_spec, new_spec] = [&old, &new].map(|it| serde_json::json!(it.spec()));
-        let mut found = K::deletions(&old, &new);
-        found.extend(deletion::of_common_fields(&old_spec, &new_spec));
+        let base = base_name::<K>(&old);
+        let auth = |spec: &Value| K::auth(spec, &base);
+        let mut found = impact::access::of_omitted_fields(&old_spec, &new_spec, written, auth);
+        found.extend(K::impacts(&old, &new));
+        found.extend(impact::of_common_fields(&old_spec, &new_spec));
         found
     }
 
@@ -798,12 +863,25 @@ where
         let desired = Desired::<K>::of(parsed, env).map_err(Rejected::Invalid)?;
         let spec = || serde_json::json!(desired.resource.spec()).to_string();
         let is_edited = maintenance::applied_spec(resource).is_some_and(|it| it != spec());
-        if is_edited {
-            deletion::refuse_unstated(self.deletions(resource, resource), |pointer| {
-                deletion::is_stated(resource, pointer, env.platform)
-            })?;
+        if !is_edited {
+            return Ok(Box::new(desired));
         }
-        Ok(Box::new(desired))
+        let missing = impact::missing_consents(&self.impacts(resource, resource), resource);
+        if missing.is_empty() {
+            return Ok(Box::new(desired));
+        }
+        let held = Desired::<K>::held(resource, &missing, env);
+        Ok(Box::new(held.ok_or(Rejected::Invalid(missing))?))
+    }
+
+    fn hold(&self, resource: &Value, errors: &[Invalid], env: &Env) -> Option<Box<dyn AnyDesired>> {
+        maintenance::applied_spec(resource)?;
+        let mut all = impact::missing_consents(&self.impacts(resource, resource), resource);
+        if all.is_empty() && !is_unedited_old_spec::<K>(resource, env) {
+            return None;
+        }
+        all.extend_from_slice(errors);
+        Some(Box::new(Desired::<K>::held(resource, &all, env)?))
     }
 
     fn invalid_status(
@@ -962,7 +1040,15 @@ impl<K: StatefulKind> AnyDesired for Desired<K> {
         self.resource.meta()
     }
 
+    fn hold(&self) -> Option<&str> {
+        Some(&self.hold.as_ref()?.message)
+    }
+
     fn undo_patch(&self) -> Option<Value> {
+        // The patch would be relative to another spec than the stored one.
+        if self.hold.is_some() {
+            return None;
+        }
         history::undo_patch(&serde_json::to_value(&self.resource).ok()?)
     }
 
@@ -986,7 +1072,9 @@ impl<K: StatefulKind> AnyDesired for Desired<K> {
             observed,
             now,
         };
-        transition.advance(&mut decision);
+        if self.hold.is_none() {
+            transition.advance(&mut decision);
+        }
         let endpoints = &mut KindStatus::common(&mut decision.status).endpoints;
         pool::service_endpoints::report(K::BINDING, &self.pools, &self.env, observed, endpoints);
         let status = KindStatus::common(&mut decision.status);
@@ -1003,14 +1091,14 @@ impl<K: StatefulKind> AnyDesired for Desired<K> {
         let stored = KindStatus::common(&mut stored);
         wait::enforce_deadline(&mut decision, &stored.conditions, observed, now);
         self.report_warnings(&mut decision.status, &stored.conditions, observed, now);
-        decision.map(|mut status| {
-            history::record_spec(
-                &serde_json::json!(self.resource.spec()),
-                is_applied,
-                KindStatus::common(&mut status),
-            );
-            Box::new(status) as Box<dyn AnyStatus>
-        })
+        let status = KindStatus::common(&mut decision.status);
+        match &self.hold {
+            Some(hold) => decision.events.extend(hold.report(status, stored, now)),
+            None => {
+                history::record_spec(&serde_json::json!(self.resource.spec()), is_applied, status)
+            }
+        }
+        decision.map(|status| Box::new(status) as Box<dyn AnyStatus>)
     }
 
     fn voters(&self) -> Option<Voters> {
@@ -1022,7 +1110,17 @@ impl<K: StatefulKind> AnyDesired for Desired<K> {
     }
 
     fn build_observed(&self, stage: &Stage, observed: &Observed) -> Objects<Prepared> {
-        K::build(self, stage, observed)
+        let objects = self.isolate(K::build(self, stage, observed), observed);
+        match self.hold {
+            Some(_) => hold::with_live_templates(objects, observed),
+            None => objects,
+        }
+    }
+
+    fn isolate(&self, objects: Objects<Prepared>, observed: &Observed) -> Objects<Prepared> {
+        crate::common::isolation::apply(objects, observed, |name, rules| {
+            pool::build::network::close(name, rules, &self.pools, &self.env);
+        })
     }
 
     fn binding(

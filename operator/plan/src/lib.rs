@@ -9,7 +9,6 @@ mod common;
 mod dead_members;
 mod decision;
 mod defaults;
-mod deletion;
 mod dependencies;
 mod digest;
 #[cfg(test)]
@@ -17,6 +16,8 @@ mod enumeration;
 pub mod fake;
 mod group;
 mod history;
+mod hold;
+mod impact;
 mod kind;
 mod kstatus;
 mod maintenance;
@@ -50,6 +51,7 @@ pub use binding::{Binding, BindingSpec, BoundClient, Login, Servers};
 pub use common::check::{Checked, Invalid, is_dns_subdomain};
 pub use common::claim_owner::ADOPT_CLAIMS;
 pub use common::inherited::{MetadataPatch, with_inherited};
+pub use common::isolation::isolating_selector;
 pub use common::overrides::forbidden_overrides;
 pub use common::owner::{
     APP, CONFIG_HASH, INSTANCE, OWNER_UID, Owner, co_owner_reference, component, is_pod_of,
@@ -60,13 +62,13 @@ pub use common::rules::Rules;
 pub use common::short_name::ShortName;
 pub use dead_members::ServingPods;
 pub use decision::*;
-pub use defaults::{ConditionalDefault, conditional_defaults};
-pub use deletion::{Deletion, check_consent};
+pub use defaults::with_defaults;
 pub use dependencies::{Dependencies, DependencyKey, DependencyReader, SecretChanges};
 pub use group::{
     FOUNDER, GROUP_MARK, Group, GroupSpec, INCARNATION, LEFT, LeaderView, QUARANTINED,
     REBUILD_FROM, REMOVED, Voters,
 };
+pub use impact::{Impact, check_consent};
 pub use kind::*;
 pub use maintenance::{Maintenance, running};
 pub use node::{NO_ZONE, NodeInfo, Nodes};

@@ -25,6 +25,10 @@ pub struct Objects<State> {
 }
 
 impl Objects<Prepared> {
+    pub(crate) fn iter_mut(&mut self) -> std::slice::IterMut<'_, Object> {
+        self.items.iter_mut()
+    }
+
     /// Sorts the built objects, and annotates each StatefulSet with its [`template_digest`].
     pub fn prepared(mut items: Vec<Object>) -> Self {
         items.sort_by_key(Object::order);

@@ -9,6 +9,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::history::revision;
+use crate::maintenance::applied_spec;
 use crate::{AnyKind, StatefulKind, kinds};
 
 /// A recorded spec of `resource`, in today's form.
@@ -55,6 +56,10 @@ pub(crate) fn convert<K: StatefulKind>(spec: &mut Value) {
 
 /// Converts the records in the status.
 pub(crate) fn migrate(kind: &dyn AnyKind, resource: &mut Value) {
+    // The first release recorded only its image.
+    if resource["status"]["stable"].is_object() && applied_spec(resource).is_none() {
+        resource["status"]["stableSpec"] = json!(resource["spec"].to_string());
+    }
     let old = |resource: &Value, field: &str| {
         let spec = serde_json::from_str(resource["status"][field].as_str()?).ok();
         spec.filter(is_old)

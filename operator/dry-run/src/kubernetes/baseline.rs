@@ -50,7 +50,13 @@ fn steady_objects(
         || live.condition("Progressing")["status"] != "False"
         || matches!(
             degraded,
-            Some("RequestDenied" | "RequestFailed" | "ForeignObject" | "InvalidSpec")
+            Some(
+                "RequestDenied"
+                    | "RequestFailed"
+                    | "ForeignObject"
+                    | "InvalidSpec"
+                    | "ConsentRequired"
+            )
         )
     {
         return None;

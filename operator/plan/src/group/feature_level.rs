@@ -10,7 +10,7 @@ use crate::pool::{Reason, Step};
 impl Group<'_> {
     /// Raises the level to the highest that all members support, once their revision is stable.
     pub(crate) fn raise_feature_level(&self) -> Step {
-        self.raise_feature_level_if(self.view.is_settled())
+        self.raise_feature_level_if(self.view.is_settled() && !self.view.pool.is_held)
     }
 
     /// Raises the level of a new resource before it becomes Ready. It has no revision to return to.

@@ -70,7 +70,7 @@ pub fn run_phases(
         return only(step, true);
     }
     let step = phases();
-    if step.busy.is_some() {
+    if step.busy.is_some() || views().any(|view| view.pool.is_held) {
         return only(step, true);
     }
     if views().any(|view| view.pool.tls_state.is_changing()) {

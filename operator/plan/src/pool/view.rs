@@ -116,7 +116,8 @@ impl<'a> View<'a> {
             has_new_template: false,
             earlier_members: 0,
         };
-        view.has_new_template = set.is_some_and(|set| !has_desired_template(set, &view));
+        view.has_new_template =
+            !pool.is_held && set.is_some_and(|set| !has_desired_template(set, &view));
         view
     }
 
@@ -133,7 +134,7 @@ impl<'a> View<'a> {
     /// The active rollout plan. `None` if no member has ever served: there are no clients to protect and no rollback target.
     pub(super) fn rollout_plan(&self) -> Option<&'a RolloutPlan> {
         let plan = self.pool.rollout_plan.as_ref();
-        let plan = plan.filter(|plan| plan.spec.is_some() && !plan.is_rolled_back)?;
+        let plan = plan.filter(|plan| !plan.is_rolled_back)?;
         let ran = self.old_status.is_some_and(|old| old.stable.is_some());
         (ran || self.members.values().any(Member::is_ready)).then_some(plan)
     }

@@ -179,7 +179,7 @@ impl StatefulKind for Duos {
         errors.into_result(valid)
     }
 
-    fn deletions(_: &Duo, _: &Duo) -> Vec<crate::Deletion> {
+    fn impacts(_: &Duo, _: &Duo) -> Vec<crate::Impact> {
         Vec::new()
     }
 

@@ -128,7 +128,7 @@ impl StatefulKind for Herds {
         errors.into_result(valid)
     }
 
-    fn deletions(_: &Herd, _: &Herd) -> Vec<crate::Deletion> {
+    fn impacts(_: &Herd, _: &Herd) -> Vec<crate::Impact> {
         Vec::new()
     }
 

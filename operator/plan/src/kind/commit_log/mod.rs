@@ -6,10 +6,10 @@ mod config;
 mod constants;
 mod dashboard;
 mod declarations;
-mod deletions;
 mod drain;
 #[cfg(feature = "testing")]
 mod example;
+mod impacts;
 mod listener;
 mod oauth;
 mod users;
@@ -110,6 +110,7 @@ impl StatefulKind for CommitLogs {
     const POOLS: &'static [PoolName] = &[POOL];
     const VOLATILE: &'static [&'static str] = &["partitions", "laggingPartitions"];
     const MEMBER_COUNTERS: &'static [&'static str] = &["clients"];
+    const CONSENT_FIELDS: &'static [&'static str] = &["spec.topics.retentionMs"];
     const REQUESTS: &'static [&'static str] = &REQUESTS;
     #[cfg(feature = "testing")]
     const EXAMPLE: &'static crate::testing::Example = &example::EXAMPLE;
@@ -134,8 +135,8 @@ impl StatefulKind for CommitLogs {
         )]
     }
 
-    fn deletions(old: &CommitLog, new: &CommitLog) -> Vec<crate::Deletion> {
-        deletions::of(old, &new.spec)
+    fn impacts(old: &CommitLog, new: &CommitLog) -> Vec<crate::Impact> {
+        impacts::of(old, &new.spec)
     }
 
     fn pools(valid: &ValidCommitLog) -> Vec<Pool> {

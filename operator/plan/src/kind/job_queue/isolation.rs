@@ -5,7 +5,7 @@ use quorate_api::{JobQueue, JobQueueSpec};
 use serde_json::Value;
 
 use super::constants::SCHEDULERS;
-use crate::Deletion;
+use crate::Impact;
 use crate::common::check::ValidationErrors;
 
 /// The length of a resource's name and a pool's name together, as in the CRD's rule.
@@ -72,7 +72,7 @@ pub(super) fn convert_recorded_spec(spec: &mut Value) {
 
 /// Holds an edit that replaces a shared pool only because `workerPools` is omitted. Jobs that
 /// select the pool, or that need its capacity, could no longer run.
-pub(super) fn replaced_pool(old: &JobQueueSpec, new: &JobQueueSpec) -> Option<Deletion> {
+pub(super) fn replaced_pool(old: &JobQueueSpec, new: &JobQueueSpec) -> Option<Impact> {
     if new.worker_pools.is_some() || new.tenants.len() < 2 {
         return None;
     }
@@ -82,5 +82,5 @@ pub(super) fn replaced_pool(old: &JobQueueSpec, new: &JobQueueSpec) -> Option<De
         "the shared pool {name} is replaced by a pool for each tenant; \
          `workerPools: [{{name: {name}, shared: true}}]` keeps it"
     );
-    Some(Deletion::of_defaulted("spec.workerPools", effect))
+    Some(Impact::of_defaulted("spec.workerPools", effect))
 }

@@ -4,11 +4,11 @@ mod backup;
 mod binding;
 mod constants;
 mod decide;
-mod deletions;
 mod drain;
 #[cfg(feature = "testing")]
 mod example;
 mod fake;
+mod impacts;
 mod isolation;
 mod monitoring;
 mod mounts;
@@ -56,7 +56,13 @@ impl StatefulKind for JobQueues {
     const SERVING_POOLS: usize = 1;
     const VOLATILE: &'static [&'static str] = &["runningJobs", "pendingJobs"];
     const MEMBER_COUNTERS: &'static [&'static str] = &["pendingJobs"];
-    const CONSENT_FIELDS: &'static [&'static str] = &["spec.tenants", "spec.limits.maxFinishedJobs", "spec.limits.maxRecords", "spec.limits.maxLogBytes", "spec.limits.maxFileBytes"];
+    const CONSENT_FIELDS: &'static [&'static str] = &[
+        "spec.tenants",
+        "spec.limits.maxFinishedJobs",
+        "spec.limits.maxRecords",
+        "spec.limits.maxLogBytes",
+        "spec.limits.maxFileBytes",
+    ];
     const REQUESTS: &'static [&'static str] = &REQUESTS;
     #[cfg(feature = "testing")]
     const EXAMPLE: &'static crate::testing::Example = &example::EXAMPLE;
@@ -81,8 +87,8 @@ impl StatefulKind for JobQueues {
         validate(resource, env)
     }
 
-    fn deletions(old: &JobQueue, new: &JobQueue) -> Vec<crate::Deletion> {
-        deletions::of(&old.spec, &new.spec)
+    fn impacts(old: &JobQueue, new: &JobQueue) -> Vec<crate::Impact> {
+        impacts::of(&old.spec, &new.spec)
     }
 
     fn pools(valid: &ValidJobQueue) -> Vec<Pool> {

@@ -62,7 +62,7 @@ impl StatefulKind for KvStores {
     }
 
     /// Tables cannot be removed, and ranges move before their member leaves.
-    fn deletions(_: &KvStore, _: &KvStore) -> Vec<crate::Deletion> {
+    fn impacts(_: &KvStore, _: &KvStore) -> Vec<crate::Impact> {
         Vec::new()
     }
 

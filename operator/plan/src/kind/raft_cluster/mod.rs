@@ -5,9 +5,9 @@ mod config;
 mod constants;
 mod dashboard;
 mod decide;
-mod deletions;
 #[cfg(feature = "testing")]
 mod example;
+mod impacts;
 mod legacy;
 mod validate;
 
@@ -44,6 +44,8 @@ impl StatefulKind for RaftClusters {
     const POOLS: &'static [PoolName] = &[POOL];
     const VOLATILE: &'static [&'static str] = &["matchIndex", "applied", "lag"];
     const REFUSALS: &'static [Refusal] = &Refusal::OF_GROUPS;
+    const CONSENT_FIELDS: &'static [&'static str] =
+        &["spec.history.retentionMs", "spec.history.maxBytes"];
     const REQUESTS: &'static [&'static str] = &GroupRequest::NAMES;
     #[cfg(feature = "testing")]
     const EXAMPLE: &'static crate::testing::Example = &example::EXAMPLE;
@@ -60,8 +62,8 @@ impl StatefulKind for RaftClusters {
         validate(resource, env)
     }
 
-    fn deletions(old: &RaftCluster, new: &RaftCluster) -> Vec<crate::Deletion> {
-        deletions::of(&old.spec, &new.spec)
+    fn impacts(old: &RaftCluster, new: &RaftCluster) -> Vec<crate::Impact> {
+        impacts::of(&old.spec, &new.spec)
     }
 
     fn pools(valid: &ValidRaftCluster) -> Vec<Pool> {

@@ -5,7 +5,7 @@ use quorate_api::stream_processor::LateRows;
 use quorate_stream_sql::{KafkaSink, Mode, Plan, compile_accepted};
 use serde_json::{Value, json};
 
-use crate::Deletion;
+use crate::Impact;
 
 /// The sink on whose brokers the job writes the topic, if it does.
 pub(super) fn sink<'a>(spec: &StreamProcessorSpec, plan: &'a Plan) -> Option<&'a KafkaSink> {
@@ -25,7 +25,7 @@ pub(super) fn convert_recorded_spec(spec: &mut Value) {
 pub(super) fn unverified_right(
     old: &StreamProcessorSpec,
     new: &StreamProcessorSpec,
-) -> Option<Deletion> {
+) -> Option<Impact> {
     if old.late_rows != Some(LateRows::Drop) || new.late_rows.is_some() {
         return None;
     }
@@ -37,5 +37,5 @@ pub(super) fn unverified_right(
     }
     let effect = "a late row stops the output unless the job's login may create and write the topic \
                   NAMESPACE.NAME.late";
-    Some(Deletion::of_defaulted("spec.lateRows", effect).with_values("Drop", "Keep"))
+    Some(Impact::of_defaulted("spec.lateRows", effect).with_values("Drop", "Keep"))
 }

@@ -6,10 +6,10 @@ mod commit_log;
 mod connections;
 mod constants;
 mod decide;
-mod deletions;
 mod edit;
 #[cfg(feature = "testing")]
 mod example;
+mod impacts;
 mod late_rows;
 mod monitoring;
 mod status;
@@ -131,8 +131,8 @@ impl StatefulKind for StreamProcessors {
         edit::check(edit::accepted(old), &new.spec).map(drop)
     }
 
-    fn deletions(old: &StreamProcessor, new: &StreamProcessor) -> Vec<crate::Deletion> {
-        let mut found = deletions::of(old, &new.spec);
+    fn impacts(old: &StreamProcessor, new: &StreamProcessor) -> Vec<crate::Impact> {
+        let mut found = impacts::of(old, &new.spec);
         found.extend(late_rows::unverified_right(&old.spec, &new.spec));
         found
     }
