@@ -17,7 +17,9 @@ pub(crate) fn case() -> Case {
         kind: "GeoStore",
         name: "redis",
         binaries: &["quorate-geo-store"],
-        spec: json!({ "regions": [{ "name": "eu", "members": 3, "replicationFactor": 2 }] }),
+        spec: json!({
+            "regions": [{ "name": "eu", "members": 3, "replicationFactor": 2 }], "allowMultipleWinners": true,
+        }),
         write,
         read,
         read_restorable: Some(read),
