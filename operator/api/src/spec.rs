@@ -67,7 +67,7 @@ macro_rules! custom_resource {
             pub tls: $crate::Tls,
             /// Additional HTTP `Host` names accepted without TLS, such as store.example.com or *.example.com. The names of the pod
             /// and the client Service, IP addresses and `localhost` are always accepted. Other names get 403, which prevents DNS
-            /// rebinding. gRPC is exempt. Where the kind's example sets this field, omitting it turns the check off.
+            /// rebinding. gRPC is exempt.
             #[serde(default, skip_serializing_if = "Option::is_none")]
             #[schemars(length(max = 32), inner(length(max = 253)))]
             #[x_kube(validation = $crate::rules::HOSTS)]
@@ -85,7 +85,7 @@ macro_rules! custom_resource {
             /// The client Service.
             #[serde(default)]
             pub service: $crate::Service,
-            /// The generated NetworkPolicy. By default it admits all clients and does not restrict egress.
+            /// The generated NetworkPolicy. By default it admits all clients, unless another policy isolates the pods, and does not restrict egress.
             #[serde(default, skip_serializing_if = "Option::is_none")]
             pub network_policy: Option<$crate::NetworkPolicy>,
             /// Prometheus scrape settings.
@@ -101,7 +101,7 @@ macro_rules! custom_resource {
             /// OpenTelemetry trace export. Off if absent.
             #[serde(default, skip_serializing_if = "Option::is_none")]
             pub tracing: Option<$crate::Tracing>,
-            /// Canary steps and rollback policy. If absent, members are updated one at a time.
+            /// Canary steps and rollback policy. If absent, members are updated one at a time, and a failed revision is rolled back.
             #[serde(default, skip_serializing_if = "Option::is_none")]
             pub rollout: Option<$crate::RolloutSpec>,
             /// If true, the operator makes no changes but still updates the status, and passes a changed password on to clients.

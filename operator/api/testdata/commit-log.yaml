@@ -81,9 +81,14 @@
 # --- authentication
 - case: users and client certificates
   spec: { tls: { secretName: a }, auth: { usersSecretName: b, clientCaSecretName: c, superUsers: ["User:admin"] } }
-- case: no way to authenticate
-  spec: { auth: { superUsers: ["User:admin"] } }
-  error: auth needs usersSecretName
+- case: another super user beside the generated ones
+  spec: { auth: { superUsers: ["User:ops"] } }
+- case: a super user among anonymous clients
+  spec: { auth: { anonymous: true, superUsers: ["User:admin"] } }
+  error: auth.anonymous cannot be combined
+- case: a Secret of users without a super user
+  spec: { auth: { usersSecretName: b } }
+  error: auth.superUsers needs
 - case: users in something that is not a Secret
   spec: { auth: { usersSecretName: A/b, superUsers: ["User:admin"] } }
   error: must be names of Secrets
@@ -101,7 +106,7 @@
       superUsers: ["User:admin"]
       oauth: { issuer: i, audience: k, jwksUrl: "https://idp.example.com/keys", principalClaim: azp, caSecretName: c }
 - case: tokens in plain text
-  spec: { auth: { usersSecretName: b, superUsers: ["User:admin"], oauth: { issuer: i, audience: k, jwksUrl: "https://idp/" } } }
+  spec: { tls: { clients: Plaintext }, auth: { usersSecretName: b, superUsers: ["User:admin"], oauth: { issuer: i, audience: k, jwksUrl: "https://idp/" } } }
   error: auth.oauth needs tls
 - case: keys in plain text
   spec:
@@ -129,20 +134,20 @@
     auth: { usersSecretName: b, superUsers: ["User:admin"] }
     listeners: { external: { type: LoadBalancer, advertisedHost: "{member}.example.com" } }
 - case: an external listener that waives authentication
-  spec: { listeners: { external: { type: NodePort, advertisedHost: 192.0.2.1, allowUnauthenticated: true } } }
+  spec: { auth: { anonymous: true }, listeners: { external: { type: NodePort, advertisedHost: 192.0.2.1, allowUnauthenticated: true } } }
 - case: an external listener without authentication
-  spec: { listeners: { external: { type: NodePort } } }
-  error: listeners.external needs either auth or allowUnauthenticated
+  spec: { auth: { anonymous: true }, listeners: { external: { type: NodePort } } }
+  error: allowUnauthenticated must be true with auth.anonymous, and only then
 - case: a waiver that would have no effect
   spec:
     auth: { usersSecretName: b, superUsers: ["User:admin"] }
     listeners: { external: { type: NodePort, allowUnauthenticated: true } }
-  error: listeners.external needs either auth or allowUnauthenticated
+  error: allowUnauthenticated must be true with auth.anonymous, and only then
 - case: an advertised host with a port
-  spec: { listeners: { external: { type: NodePort, advertisedHost: "a:9094", allowUnauthenticated: true } } }
+  spec: { listeners: { external: { type: NodePort, advertisedHost: "a:9094" } } }
   error: advertisedHost must be a DNS name
 - case: one address for all load balancers
-  spec: { listeners: { external: { type: LoadBalancer, advertisedHost: example.com, allowUnauthenticated: true } } }
+  spec: { listeners: { external: { type: LoadBalancer, advertisedHost: example.com } } }
   error: advertisedHost must contain {member}
 
 # --- bad, by the guards alone
@@ -169,8 +174,8 @@
   error: is an internal topic
   by: Guard
 - case: users without authentication
-  spec: { users: [{ name: a }] }
-  error: needs spec.auth
+  spec: { auth: { anonymous: true }, users: [{ name: a }] }
+  error: cannot be combined with auth.anonymous
   by: Guard
 - case: an ACL without a name
   spec: { auth: { usersSecretName: u, superUsers: ["User:admin"] }, users: [{ name: a, acls: [{ resource: Topic, operations: [Read] }] }] }

@@ -81,9 +81,14 @@
   spec: { logging: { format: XML } }
   error: unknown variant
   by: Schema
-- case: TLS without a Secret
-  spec: { tls: {} }
-  error: tls needs exactly one
+- case: two sources of certificates
+  spec: { tls: { secretName: a, issuer: Operator } }
+  error: tls takes only one
+- case: a password for anonymous clients
+  spec: { auth: { secretName: a, anonymous: true } }
+  error: auth.anonymous cannot be combined
+- case: both opt-outs
+  spec: { auth: { anonymous: true }, tls: { clients: Plaintext } }
 
 # --- bad, by a rule
 - case: a name of 41 characters
@@ -464,7 +469,7 @@
   spec: { tls: { issuer: Operator } }
 - case: a lifetime for the user's own certificate
   spec: { tls: { secretName: a, lifetimeSeconds: 600 } }
-  error: need issuer or certManager
+  error: do not apply to secretName
 - case: a CA that expires before its certificates
   spec: { tls: { issuer: Operator, caLifetimeSeconds: 1200 } }
   error: at least twice lifetimeSeconds
@@ -548,11 +553,11 @@
 - case: etcd with client certificates and without automatic compaction
   spec: { etcd: { clientCaSecretName: ca }, history: { retentionMs: 0, maxBytes: 0 }, tls: { secretName: s }, auth: { secretName: p } }
 - case: a client CA without TLS
-  spec: { etcd: { clientCaSecretName: ca }, auth: { secretName: p } }
+  spec: { etcd: { clientCaSecretName: ca }, tls: { clients: Plaintext } }
   error: etcd.clientCaSecretName needs tls
 - case: a client CA beside an open HTTP API
-  spec: { etcd: { clientCaSecretName: ca }, tls: { secretName: s } }
-  error: etcd.clientCaSecretName needs auth
+  spec: { etcd: { clientCaSecretName: ca }, auth: { anonymous: true } }
+  error: etcd.clientCaSecretName needs a password
 - case: a client CA in another namespace
   spec: { etcd: { clientCaSecretName: a/b }, tls: { secretName: s }, auth: { secretName: p } }
   error: etcd.clientCaSecretName must be the name of a Secret

@@ -403,9 +403,9 @@ impl Host for LocalHost {
                 .map(drop)
                 .map_err(|error| HostError::Unavailable(error.to_string()));
         };
-        if let Some(patch) = secret.metadata_patch(&live.metadata) {
+        if let Some(metadata) = secret.updated_metadata(&live.metadata) {
             let key = ObjectKey::new("secrets", &key.namespace, secret.name());
-            let edit = |secret: &mut Value| patch_metadata(secret, &patch);
+            let edit = |secret: &mut Value| secret["metadata"] = json!(metadata);
             let edited = store.edit(&key, live.metadata.uid.as_deref(), None, edit);
             edited.map_err(failure)?;
         }

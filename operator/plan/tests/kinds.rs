@@ -353,20 +353,15 @@ fn the_example_says_what_the_defaults_are() {
         assert_eq!(example["metadata"]["name"], "demo");
         assert!(kind.validate(&example, &env(*kind)).is_ok(), "{file}");
         let mut defaults = (kind.example().defaults)();
-        // A kind that was released without the host check turns it on in its example.
-        if example["spec"].get("allowedHosts").is_some() {
-            defaults["allowedHosts"] = json!([]);
-        }
         // A job has no default. An example enables its optional listener, and strict modes.
-        for field in ["sql", "commitLog", "etcd", "strictIsolation", "dynamodb"] {
+        for field in ["sql", "commitLog", "etcd", "dynamodb"] {
             if let Some(value) = example["spec"].get(field) {
                 defaults[field] = value.clone();
             }
         }
-        // The released default capacity of a worker is too large to request on a small node.
-        let capacity = "/workerPools/0/capacity";
-        if let Some(default) = defaults.pointer_mut(capacity) {
-            default.clone_from(example["spec"].pointer(capacity).unwrap());
+        // The default pools follow the tenants, and offer more than a small node lets them request.
+        if let Some(pools) = example["spec"].get("workerPools") {
+            defaults["workerPools"] = pools.clone();
         }
         let own = example["spec"].as_object().into_iter().flatten();
         own.for_each(|(field, value)| assert_eq!(defaults[field], *value, "{file}: {field}"));

@@ -435,6 +435,6 @@ fn overrides_reach_what_the_spec_does_not() {
         (added.allow_privilege_escalation, dropped),
         (Some(false), Some(&vec!["ALL".to_owned()]))
     );
-    assert_eq!(pod.volumes.unwrap().len(), 4);
+    assert_eq!(pod.volumes.unwrap().len(), 7);
     assert_eq!(pod.dns_policy.as_deref(), Some("Default"));
 }

@@ -193,7 +193,12 @@ fn the_defaults_of_the_schema_are_those_of_the_types() {
     for kind in all() {
         let empty = json!({ "metadata": { "name": "demo" }, "spec": {} });
         let by_schema = apply_defaults(&schema(kind), &empty);
-        assert_eq!(by_schema["spec"], (kind.example().defaults)());
+        // The operator must see whether a manifest states these, so the schema has no default.
+        let mut by_type = (kind.example().defaults)();
+        let fields = by_type.as_object_mut().unwrap();
+        assert_eq!(fields.remove("tls"), Some(json!({ "clients": "Tls" })));
+        assert!(fields.remove("auth").is_none_or(|it| it == json!({})));
+        assert_eq!(by_schema["spec"], by_type);
     }
 }
 

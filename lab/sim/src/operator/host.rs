@@ -369,9 +369,6 @@ fn objects(cluster: &Cluster) -> Snapshot {
 
 /// Reports a missing TLS Secret. Those that exist are valid.
 fn certificate_problem(cluster: &Cluster, resource: &Value) -> Option<CertificateProblem> {
-    if resource["spec"]["tls"].is_null() && resource["status"]["tls"].is_null() {
-        return None;
-    }
     let tls = cluster.kind.tls_state(resource);
     let name = tls.secret_to_validate()?;
     let is_missing = cluster.secrets.get(name).is_none();

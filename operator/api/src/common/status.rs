@@ -184,7 +184,7 @@ pub struct Status {
     /// Why scheduled chaos experiments are currently refused: `BudgetBurns` or `BudgetUnknown`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub chaos_refused_by: Option<String>,
-    /// Whether any member accepts plaintext on a port other than the health port.
+    /// Whether any member accepts plaintext on its peer or admin port.
     #[serde(default)]
     pub insecure: bool,
     /// The certificates in use, and the progress of a change to `spec.tls`.

@@ -12,6 +12,7 @@ pub(crate) mod data_settings;
 pub(crate) mod endpoint;
 pub(crate) mod hosts;
 pub(crate) mod inherited;
+pub(crate) mod isolation;
 pub(crate) mod kafka_names;
 pub(crate) mod location;
 pub(crate) mod memory;

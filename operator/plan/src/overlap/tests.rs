@@ -39,6 +39,8 @@ impl Scenario {
             has_members: false,
             used: UsedResource::default(),
         });
+        let ca = json!({ "data": { "ca.crt": ByteString("CA".into()) } });
+        it.put("s-che-tls", Some(ca));
         it.start_pods();
         it.set_password("a");
         it.deliver(&PODS);
@@ -233,8 +235,12 @@ fn old_members_are_reported_and_not_waited_for() {
 #[test]
 fn only_a_resource_that_was_open_allows_anonymous_clients() {
     for (before, is_open) in [
-        (json!({}), true),
-        (json!({ "acl": { "secretName": "acl" } }), false),
+        (json!({ "auth": { "anonymous": true } }), true),
+        (json!({}), false),
+        (
+            json!({ "auth": { "anonymous": true }, "acl": { "secretName": "acl" } }),
+            false,
+        ),
     ] {
         let mut it = Scenario::new();
         let after = std::mem::replace(&mut it.resource["spec"], before);
@@ -262,7 +268,10 @@ fn a_staging_pod_does_not_open_a_resource_to_anonymous_clients() {
 #[test]
 fn bindings_stay_anonymous_while_a_pod_may_return_without_a_password() {
     let mut it = Scenario::new();
-    let with_auth = std::mem::replace(&mut it.resource["spec"], json!({}));
+    let with_auth = std::mem::replace(
+        &mut it.resource["spec"],
+        json!({ "auth": { "anonymous": true } }),
+    );
     it.start_pods();
     it.resource["spec"] = with_auth;
     it.reconcile();

@@ -325,10 +325,9 @@ fn describe(state: &TlsState) -> String {
             || "plaintext".into(),
             |it| match it.spec.clients {
                 TlsClients::Tls => format!("TLS from the Secret {}", it.secret),
-                TlsClients::Plaintext => format!(
-                    "plaintext clients, and peers with TLS from the Secret {}",
-                    it.secret
-                ),
+                TlsClients::Plaintext => {
+                    format!("plaintext for clients (peers use the Secret {})", it.secret)
+                }
             },
         )
     };

@@ -190,7 +190,7 @@ impl TlsState {
     /// The weaker settings that the spec must also be valid with, until that plaintext ends.
     pub(crate) fn with_remaining_plaintext(&self) -> Option<Tls> {
         // Without certificates, members share no CA with another resource.
-        let issuer = Some(&self.target).filter(|_| !self.peers_accept_plaintext());
+        let issuer = (!self.peers_accept_plaintext()).then_some(&self.target);
         self.accepts_unwanted_plaintext().then(|| Tls {
             clients: TlsClients::Plaintext,
             ..issuer.cloned().unwrap_or_default()

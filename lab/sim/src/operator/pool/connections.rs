@@ -11,7 +11,7 @@ use super::client::Client;
 use super::endpoint::{Endpoint, log_in, overlap};
 use super::mounts::{Mounts, requires_secret};
 use crate::operator::cluster::{Cluster, NAME, condition_of};
-use crate::operator::settings::{password_secret, wanted_ca};
+use crate::operator::settings::{password_secret, wanted_ca, wants_client_tls};
 
 /// The ports on which members call each other.
 const PEER_PORTS: [&str; 2] = ["peer", "bus"];
@@ -88,7 +88,7 @@ impl Connections {
     fn track_auth(&mut self, cluster: &Cluster) {
         let status = &cluster.api.resource["status"];
         let is_rolled_back = status["rollout"]["progress"]["phase"] == "RolledBack";
-        let is_open = |spec: &str| !spec.contains(r#""auth":"#);
+        let is_open = |spec: &str| spec.contains(r#""anonymous":true"#);
         let is_stable_open = status["stableSpec"].as_str().is_some_and(is_open);
         let has_auth = password_secret(cluster).is_some() && !(is_rolled_back && is_stable_open);
         let has_set = || {
@@ -144,7 +144,7 @@ impl Connections {
                 "{server} accepts anonymous clients"
             );
             for pod in &self.client.pods {
-                let connected = pod.endpoint().connect(&endpoint);
+                let connected = pod.endpoint().connect(&Endpoint::of_client_ports(mounts));
                 connected.with_context(|| format!("a bound client cannot connect to {server}"))?;
                 if self.auth != Auth::Unsettled && !self.late.contains(server) {
                     let principal = pod.principal();
@@ -169,18 +169,23 @@ impl Connections {
         let wanted = wanted_ca(&cluster.user);
         let has_wanted_ca = |endpoint: Endpoint<'_>| {
             let mut trusted = endpoint.trusted.lines();
-            endpoint.dials_tls == wanted.is_some()
-                && trusted.all(|ca| wanted.is_some_and(|it| ca.starts_with(it)))
+            endpoint.dials_tls && trusted.all(|ca| ca.starts_with(wanted))
         };
-        ensure!(has_wanted_ca(client.endpoint()), "the client has old CAs");
+        let wants_tls = wants_client_tls(&cluster.user);
+        if wants_tls {
+            ensure!(has_wanted_ca(client.endpoint()), "the client has old CAs");
+        } else {
+            ensure!(!client.endpoint().dials_tls, "the client still uses TLS");
+        }
         for (pod, mounts) in self.running(cluster) {
             let (endpoint, overlap) = (Endpoint::of(mounts), overlap(mounts));
             ensure!(!mounts.is_stale(), "{pod} has old files");
             ensure!(has_wanted_ca(endpoint), "{pod} has old CAs");
             if mounts.has_port("client") {
+                ensure!(!endpoint.accepts_plaintext, "{pod} accepts plaintext peers");
                 ensure!(
-                    endpoint.accepts_plaintext == wanted.is_none(),
-                    "{pod} accepts plaintext"
+                    Endpoint::of_client_ports(mounts).accepts_plaintext != wants_tls,
+                    "{pod} treats plaintext clients against the spec"
                 );
                 ensure!(
                     log_in(mounts, None).is_ok() == password.is_none(),

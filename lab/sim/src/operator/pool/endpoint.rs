@@ -43,6 +43,17 @@ impl<'a> Endpoint<'a> {
         }
     }
 
+    /// A member's ports for clients.
+    pub fn of_client_ports(pod: &'a Mounts) -> Self {
+        let mut ports = Self::of(pod);
+        if pod.has_flag("--client-tls-mode=disable") {
+            ports.certificate = None;
+            ports.accepts_plaintext = true;
+        }
+        ports.accepts_plaintext |= pod.has_flag("--client-tls-mode=allow");
+        ports
+    }
+
     fn trusts(&self, ca: &str) -> bool {
         self.trusted.lines().any(|it| it == ca)
     }

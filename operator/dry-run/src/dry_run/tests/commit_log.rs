@@ -16,8 +16,7 @@ fn broker_services_follow_the_brokers_and_the_listener() {
             next["status"] = status;
             next["metadata"]["resourceVersion"] = json!((generation * 10_000).to_string());
             if type_.is_some() {
-                next["spec"]["listeners"] =
-                    json!({ "external": { "type": type_, "allowUnauthenticated": true } });
+                next["spec"]["listeners"] = json!({ "external": { "type": type_ } });
             }
             (status, state) = settled(kind, next, state);
             let services = state

@@ -27,35 +27,60 @@ fn apply((status, state): Running, spec: &Value) -> Running {
     settled(kind(), edited(&status, spec), state)
 }
 
+fn plaintext() -> Value {
+    json!({ "tls": { "clients": "Plaintext" } })
+}
+
+/// Members without certificates, as the operator of 0.6.0 ran them for a spec without `tls`.
+fn without_certificates(version: &str) -> Running {
+    let mut spec = plaintext();
+    (spec["image"], spec["version"]) = (json!("old"), json!(version));
+    settled(
+        kind(),
+        edited(&json!({ "tls": {} }), &spec),
+        InitialState::default(),
+    )
+}
+
+fn has_flag(state: &InitialState, flag: &str) -> bool {
+    json!(state.observed.pods).to_string().contains(flag)
+}
+
+#[test]
+fn members_have_certificates_although_clients_use_plaintext() {
+    let (status, state) = create(&plaintext());
+    assert!(has_flag(&state, "QUORATE_TLS_DIR") && has_flag(&state, "--client-tls-mode=disable"));
+    let url = status["endpoints"]["service"][0].as_str().unwrap();
+    assert!(url.starts_with("http://"), "{url}");
+}
+
 #[test]
 fn each_phase_goes_through_the_canary_steps() {
-    let (status, state) = create(&json!({}));
+    let (status, state) = create(&plaintext());
     let steps = json!([{ "members": 1, "pause": true }]);
     let spec = json!({ "tls": { "issuer": "Operator" }, "rollout": { "steps": steps } });
     let result = of(kind(), edited(&status, &spec), state);
     assert!(result.final_state.is_ready, "{result:?}");
-    assert_eq!(targets(&result, &ActionKind::Restart).len(), 9);
+    assert_eq!(targets(&result, &ActionKind::Restart).len(), 6);
     let pauses = result
         .actions
         .iter()
         .filter(|it| it.kind == ActionKind::AwaitApproval);
-    assert_eq!(pauses.count(), 3);
+    assert_eq!(pauses.count(), 2);
 }
 
 #[test]
 fn old_members_are_upgraded_first() {
-    let mut spec = json!({ "image": "old", "version": "0.4.0" });
-    let (before, state) = create(&spec);
-    spec["tls"] = json!({ "issuer": "Operator" });
-    let (status, state) = apply((before, state), &spec);
+    let (status, state) = without_certificates("0.6.0");
     assert!(status.to_string().contains("update spec.image"), "{status}");
-    assert!(!json!(state.observed.pods).to_string().contains("tls-mode"));
+    assert!(!has_flag(&state, "tls-mode") && !has_flag(&state, "QUORATE_TLS_DIR"));
 
-    spec["image"] = json!("new");
-    spec["version"] = json!("0.5.0");
-    let result = of(kind(), edited(&status, &spec), state);
-    assert!(result.final_state.is_ready, "{result:?}");
-    assert_eq!(targets(&result, &ActionKind::Restart).len(), 12);
+    for clients in ["Plaintext", "Tls"] {
+        let spec = json!({ "image": "new", "version": "0.7.0", "tls": { "clients": clients } });
+        let result = of(kind(), edited(&status, &spec), state.clone());
+        assert!(result.final_state.is_ready, "{result:?}");
+        assert_eq!(targets(&result, &ActionKind::Restart).len(), 12);
+    }
 }
 
 #[test]
@@ -97,7 +122,7 @@ fn cert_managers_objects_are_deleted_if_it_is_replaced_before_any_member_was_rea
         })
     };
     assert!(deletes_secret(json!({ "issuer": "Operator" })));
-    assert!(deletes_secret(Value::Null));
+    assert!(deletes_secret(json!({ "clients": "Plaintext" })));
     // These go on using it.
     assert!(!deletes_secret(json!({ "secretName": "a-rcl-tls" })));
     assert!(!deletes_secret(
@@ -110,7 +135,7 @@ fn a_setting_that_needs_tls_is_refused_until_plaintext_has_ended() {
     let tls = json!({ "issuer": "Operator" });
     let spec =
         json!({ "tls": tls, "auth": { "secretName": "a" }, "etcd": { "clientCaSecretName": "b" } });
-    let plain = create(&json!({}));
+    let plain = create(&plaintext());
     let error = kind().validate(&edited(&plain.0, &spec), &env()).err();
     assert!(
         error
@@ -124,19 +149,16 @@ fn a_setting_that_needs_tls_is_refused_until_plaintext_has_ended() {
 
 #[test]
 fn an_aborted_canary_reverts_the_change() {
-    let (status, state) = create(&json!({}));
+    let (status, state) = create(&plaintext());
+    let before = status["tls"].clone();
     let steps = json!([{ "members": 1, "pause": true }]);
     let spec = json!({ "tls": { "issuer": "Operator" }, "rollout": { "steps": steps } });
     let mut next = edited(&status, &spec);
     next["metadata"]["annotations"][ROLLOUT] = json!("abort 2100-01-01T00:00:00Z");
     let (status, state) = settled(kind(), next, state);
     assert_eq!(status["rollout"]["progress"]["phase"], "RolledBack");
-    assert_eq!(status["tls"], json!({}), "{status}");
-    assert!(
-        !json!(state.observed.pods)
-            .to_string()
-            .contains("QUORATE_TLS_DIR")
-    );
+    assert_eq!(status["tls"], before, "{status}");
+    assert!(!has_flag(&state, "--client-tls-mode=allow"));
 }
 
 #[test]

@@ -59,7 +59,15 @@ impl Scenario {
         );
     }
 
-    fn store(&mut self, plural: &'static str, spec: Value) {
+    /// A store that has neither TLS nor a password, unless `spec` states them.
+    fn store(&mut self, plural: &'static str, mut spec: Value) {
+        let fields = spec.as_object_mut().unwrap();
+        fields
+            .entry("tls")
+            .or_insert(json!({ "clients": "Plaintext" }));
+        if plural != "jobqueues" {
+            fields.entry("auth").or_insert(json!({ "anonymous": true }));
+        }
         let mut store = resource("s", spec);
         let ready = json!({ "type": "Ready", "status": "True", "lastTransitionTime": "2026-01-01T00:00:00Z" });
         store["status"] = json!({ "conditions": [ready] });
@@ -211,6 +219,34 @@ fn every_kind_publishes_its_ca_and_client_credentials_only() {
             "{kind:?}"
         );
         assert_eq!(data.contains_key("tenant"), kind.names().kind == "JobQueue");
+    }
+}
+
+#[test]
+fn the_shortest_manifest_of_every_kind_publishes_a_generated_password_and_the_ca() {
+    for kind in stateful_kinds() {
+        let mut spec = kind.example().sized(&[]);
+        if kind.names().kind == "JobQueue" {
+            spec["tenants"] = json!([{ "name": "a" }]);
+        }
+        let desired = kind.validate(&resource("s", spec), &env()).unwrap();
+        let mut it = Scenario::new(json!({}));
+        let mut values = Vec::new();
+        for (index, secret) in desired.token_secrets().iter().enumerate() {
+            let built = secret.build([u8::try_from(index).unwrap(); 32]);
+            values.extend(built.data.clone().unwrap());
+            it.put("secrets", secret.name(), Some(json!(built)));
+        }
+        it.secret(&desired.certificates()[0].name, &[("ca.crt", "CA")]);
+        let mut changes =
+            desired.binding_secrets(&it.observed, &mut it.observed.dependencies.reader());
+        let data = changes.wanted.remove(0).data.unwrap();
+        assert_eq!(data["ca.crt"].0, b"CA\n", "{kind:?}");
+        let (key, _) = values.iter().find(|it| it.1 == data["password"]).unwrap();
+        assert!(
+            ["password", "app", "token"].contains(&key.as_str()),
+            "{key}"
+        );
     }
 }
 
