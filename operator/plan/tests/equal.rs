@@ -139,7 +139,10 @@ fn two_specs_that_mean_the_same_make_the_same_objects() {
     for kind in all() {
         let crd = serde_json::to_value(kind.crd()).unwrap();
         let schema = &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"];
-        let whole = apply_defaults(schema, &json!({}));
+        let mut resource = json!({ "metadata": {}, "spec": apply_defaults(schema, &json!({})) });
+        // Some lists have a default that is not in the schema, so an empty one is another spec.
+        kind.fill_defaults(&mut resource);
+        let whole = resource["spec"].take();
         assert!(whole.as_object().is_some_and(|fields| !fields.is_empty()));
         for seed in 0..ROUNDS {
             let mut rng = Rng::with_seed(seed);
