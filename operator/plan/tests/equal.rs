@@ -83,8 +83,8 @@ fn respelled(schema: &Value, path: &str, value: &Value, rng: &mut Rng) -> Value 
     }
     for (name, property) in schema["properties"].as_object().into_iter().flatten() {
         let empty_value = match property["type"].as_str() {
-            // Without this list every source is admitted, and with an empty one none.
-            Some("array") if name != "remotePeers" => json!([]),
+            // Omitted, these lists mean every source and the default pools. Empty, they mean none.
+            Some("array") if name != "remotePeers" && name != "workerPools" => json!([]),
             Some("object") if property.get("properties").is_none() => json!({}),
             _ => continue,
         };
