@@ -84,7 +84,7 @@ pub(crate) async fn scale(client: &ResourceClient, args: &ScaleArgs) -> anyhow::
              spec.autoscaling."
         );
     }
-    if field != "spec.replicas" && !object["spec"]["replicas"].is_null() {
+    if field != "spec.replicas" && resource.has_spec_field("replicas") {
         eprintln!(
             "Note: --replicas sets {field} of a {}. To change spec.replicas, use `{} apply`.",
             resource.kind,

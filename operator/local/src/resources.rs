@@ -169,7 +169,8 @@ impl ResourceType {
     }
 
     /// Whether a custom resource's spec may have this field.
-    pub(crate) fn has_spec_field(&self, name: &str) -> bool {
+    #[must_use]
+    pub fn has_spec_field(&self, name: &str) -> bool {
         let spec = self.schema().and_then(|it| it.properties?.remove("spec"));
         spec.and_then(|it| it.properties)
             .is_some_and(|fields| fields.contains_key(name))

@@ -63,7 +63,7 @@ fn remove_default(schema: &mut JSONSchemaProps, path: &[&str]) -> Option<Value> 
 }
 
 /// A CEL rule that also works if `field` is absent. CEL has no literal for a list of objects, so
-/// only the operator checks the default of such a field.
+/// a rule is skipped without such a field, unless it tests for that itself.
 fn with_absent_field(rule: &str, field: &str, default: &Value) -> String {
     let is_read = |at: usize| {
         let continues = |it: char| it.is_ascii_alphanumeric();
@@ -71,7 +71,10 @@ fn with_absent_field(rule: &str, field: &str, default: &Value) -> String {
     };
     let reads = rule.match_indices(field).map(|(at, _)| at);
     let reads: Vec<_> = reads.filter(|at| is_read(*at)).collect();
-    if default.is_array() && !reads.is_empty() {
+    if default.is_array() {
+        if reads.is_empty() || rule.contains(&format!("has({field})")) {
+            return rule.to_owned();
+        }
         return format!("!has({field}) || ({rule})");
     }
     let value = format!("(has({field}) ? {field} : {default})");

@@ -192,7 +192,8 @@ fn the_crds_stay_small() {
 fn the_defaults_of_the_schema_are_those_of_the_types() {
     for kind in all() {
         let empty = json!({ "metadata": { "name": "demo" }, "spec": {} });
-        let by_schema = apply_defaults(&schema(kind), &empty);
+        let mut by_schema = apply_defaults(&schema(kind), &empty);
+        kind.fill_defaults(&mut by_schema);
         // The operator must see whether a manifest states these, so the schema has no default.
         let mut by_type = (kind.example().defaults)();
         let fields = by_type.as_object_mut().unwrap();

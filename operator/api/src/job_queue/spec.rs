@@ -38,7 +38,8 @@ pub const POOLS_ARE_UNIQUE: Rule = (
 
 /// A pool that is dedicated to an unknown tenant would stay idle.
 pub const POOL_TENANTS_EXIST: Rule = (
-    "!has(self.workerPools) || self.workerPools.all(p, !has(p.tenant) || self.tenants.exists(t, t.name == p.tenant))",
+    "!has(self.workerPools) || self.workerPools.all(p, !has(p.tenant) || \
+     (has(self.tenants) ? self.tenants.exists(t, t.name == p.tenant) : p.tenant == 'default'))",
     "workerPools: tenant must be the name of one of the tenants",
 );
 
