@@ -9,8 +9,8 @@ fn serves_without_a_restart(fault: &str, nodes: &str) {
         "target: RaftCluster
 workload: {{type: register, keys: 40, deletes: true, routing: random, timeout: 1s}}
 rate: 100
-duration: 7s
-nemeses: [{{fault: {fault}, nodes: {nodes}, interval: 1s, duration: 6s}}]"
+duration: 13s
+nemeses: [{{fault: {fault}, nodes: {nodes}, interval: 1s, duration: 12s}}]"
     );
     let run = run(&plan, &[]);
     assert!(!run.assert_verdict("valid").writers_during(0).is_empty());
