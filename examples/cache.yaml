@@ -58,6 +58,9 @@ spec:
   # A hash, list, set, sorted set or stream may fill the memory, unless `limits.maxCollectionBytes` is set.
   # Clients use TLS and the generated password in the Secret demo-che-auth. `quorate connect` supplies both.
   # The opt-outs are `auth: {anonymous: true}` and `tls: {clients: Plaintext}`.
+  #auth: {}
+  #tls:
+  #  clients: Tls
   # docs/kinds/cache/compatibility.md describes `notifyKeyspaceEvents`, and caching.md beside it `origins` (read-through).
   # docs/kinds/cache/operations.md describes `acl` (users) and `tier` (a disk tier).
   # docs/kinds/cache/persistence.md describes `backup`.

@@ -44,6 +44,9 @@ spec:
 
   # Clients use TLS and a generated login in the Secret demo-clg-auth. `quorate connect` supplies both.
   # The opt-outs are `auth: {anonymous: true}` and `tls: {clients: Plaintext}`.
+  #auth: {}
+  #tls:
+  #  clients: Tls
   # With `listeners: {external: {type: LoadBalancer}}` clients outside Kubernetes can connect.
 
   # With `backup: {schedule: "@hourly", volume: {claimName: NAME}}` it is backed up: see docs/operate/backup.md.

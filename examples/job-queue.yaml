@@ -63,6 +63,8 @@ spec:
   # `backup` and `restoreFrom` are described in docs/operate/backup.md.
 
   # Clients use TLS, unless the spec has `tls: {clients: Plaintext}`.
+  #tls:
+  #  clients: Tls
 
   #service:
   #  type: ClusterIP

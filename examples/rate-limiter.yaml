@@ -64,6 +64,9 @@ spec:
 
   # Clients use TLS and the generated password in the Secret demo-rlm-auth. `quorate connect` supplies both.
   # The opt-outs are `auth: {anonymous: true}` and `tls: {clients: Plaintext}`.
+  #auth: {}
+  #tls:
+  #  clients: Tls
 
   #service:
   #  type: ClusterIP

@@ -89,6 +89,9 @@ spec:
 
   # Clients use TLS and the generated password in the Secret demo-stp-auth. `quorate connect` supplies both.
   # The opt-outs are `auth: {anonymous: true}` and `tls: {clients: Plaintext}`.
+  #auth: {}
+  #tls:
+  #  clients: Tls
   # With `backup: {schedule: "@daily", volume: {claimName: NAME}}` it takes savepoints: see docs/operate/backup.md.
 
   #service:
