@@ -2050,7 +2050,7 @@ spec:
                 type: array
               insecure:
                 default: false
-                description: Whether any member accepts plaintext on a port other than the health port.
+                description: Whether any member accepts plaintext on its peer or admin port.
                 type: boolean
               lossyFailovers:
                 description: "The latest unplanned failover of each shard with `acknowledge: Primary`. It may have lost acknowledged writes."

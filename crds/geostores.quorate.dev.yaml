@@ -1980,7 +1980,7 @@ spec:
                 type: boolean
               insecure:
                 default: false
-                description: Whether any member accepts plaintext on a port other than the health port.
+                description: Whether any member accepts plaintext on its peer or admin port.
                 type: boolean
               members:
                 default: []

@@ -1875,7 +1875,7 @@ spec:
             - message: workerPools must have different names
               rule: "!has(self.workerPools) || self.workerPools.all(p, self.workerPools.exists_one(o, o.name == p.name))"
             - message: "workerPools: tenant must be the name of one of the tenants"
-              rule: "!has(self.tenants) || (!has(self.workerPools) || self.workerPools.all(p, !has(p.tenant) || self.tenants.exists(t, t.name == p.tenant)))"
+              rule: "!has(self.workerPools) || self.workerPools.all(p, !has(p.tenant) || (has(self.tenants) ? self.tenants.exists(t, t.name == p.tenant) : p.tenant == 'default'))"
             - message: "restoreFrom cannot be added to an existing resource: create a new one from the backup"
               rule: "!has(self.restoreFrom) || has(oldSelf.restoreFrom)"
           status:
@@ -2272,7 +2272,7 @@ spec:
                 type: array
               insecure:
                 default: false
-                description: Whether any member accepts plaintext on a port other than the health port.
+                description: Whether any member accepts plaintext on its peer or admin port.
                 type: boolean
               leader:
                 description: The pod of the leading scheduler.

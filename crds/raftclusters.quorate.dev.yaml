@@ -1999,7 +1999,7 @@ spec:
                 type: array
               insecure:
                 default: false
-                description: Whether any member accepts plaintext on a port other than the health port.
+                description: Whether any member accepts plaintext on its peer or admin port.
                 type: boolean
               leader:
                 description: The leader's pod name.

@@ -2169,7 +2169,7 @@ spec:
                 type: array
               insecure:
                 default: false
-                description: Whether any member accepts plaintext on a port other than the health port.
+                description: Whether any member accepts plaintext on its peer or admin port.
                 type: boolean
               job:
                 description: The job's progress. Absent while there is no leader.
