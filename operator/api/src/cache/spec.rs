@@ -188,9 +188,9 @@ custom_resource! {
             label_selector_path = ".status.shardSelector"
         ),
         printcolumn(name = "Mode", type_ = "string", json_path = ".spec.mode"),
-        printcolumn(name = "Shards", type_ = "integer", json_path = ".spec.shards"),
+        printcolumn(name = "Shards", type_ = "integer", json_path = ".status.shards"),
         printcolumn(name = "Ready", type_ = "integer", json_path = ".status.readyReplicas"),
-        printcolumn(name = "Memory", type_ = "string", json_path = ".spec.memory")
+        printcolumn(name = "Memory", type_ = "string", json_path = ".status.memory")
     )]
     #[x_kube(
         validation = VALUES_FIT,

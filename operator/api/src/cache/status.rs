@@ -20,6 +20,9 @@ pub struct CacheStatus {
     /// How many shards have a pod. The scale subresource reports this as its current replicas.
     #[serde(default)]
     pub shards: i32,
+    /// `spec.memory`, or its default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub memory: Option<String>,
     /// A label selector for one pod per shard, the primary in mode `Cluster`. The scale subresource reports it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shard_selector: Option<String>,

@@ -272,6 +272,7 @@ impl StatefulKind for Caches {
         let scheme = if is_tls { "rediss" } else { "redis" };
         pool::report_status(pools, scheme, &mut status.common);
         status.members = pool::member_entries(pools, member_status);
+        status.memory = Some(resource.spec.memory.0.clone());
         status.primary = None;
         if let (CacheMode::Replicated, [members]) = (resource.spec.mode, pools) {
             status.primary = primaries::primary(members, 0).map(|it| members.pod_name(it.ordinal));
