@@ -38,8 +38,9 @@ const RESTRICTED: &[Row] = &[
         "missing permission: patch raftclusters",
     ),
     Fails("live_manifest | quorate plan -f -", "missing permission: "),
+    Fails("quorate kv get key", "missing permission: get secrets"),
     Fails(
-        "quorate kv get key",
+        "QUORATE_KV_PASSWORD=any quorate kv get key",
         "missing permission: *pods/portforward",
     ),
     Fails(
