@@ -54,12 +54,15 @@ pub fn text(
     let root = workspace.workspace_root.as_std_path();
     entries.extend(alerts::of_runbooks(root)?);
     check_categories(&entries)?;
-    let header = format!("# {notice}
-");
-    Ok(entries
-        .iter()
-        .fold(header, |text, entry| text + entry + "
-"))
+    let header = format!(
+        "# {notice}
+"
+    );
+    Ok(entries.iter().fold(header, |text, entry| {
+        text + entry
+            + "
+"
+    }))
 }
 
 fn from_generated(generated: &BTreeMap<PathBuf, String>) -> Result<BTreeSet<String>> {

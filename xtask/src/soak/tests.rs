@@ -1,6 +1,5 @@
 //! Checks the steps of `cargo xtask soak` against the tests in the source.
 
-
 use super::Soak;
 use super::parts::{RELEASE, RELEASE_BUILD_MINUTES, selectable_steps, selects, steps};
 use super::step::{Action, Step};
