@@ -3,7 +3,7 @@
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use quorate_kind_clients::rate_limiter::{Envoy, ModelService};
 use quorate_testkit::Credentials;
 use quorate_testkit::rate_limiter::{RateLimitWorkload, envoy, owners_as, spec};
@@ -154,8 +154,11 @@ fn check_backpressure(cluster: &Cluster) -> Result<()> {
     // This machine does not resolve that name.
     let mut command = generate();
     command.args(urls.iter().map(|url| url.replace("https://", "--limiter=")));
+    let mut program = envoy()?;
+    let password = shop.credentials()?.password;
+    program.env("QUORATE_PASSWORD", password.context("no password")?);
     let gateway = runtime.block_on(Envoy::start(
-        envoy()?,
+        program,
         serde_saphyr::from_str(&run(command)?)?,
     ))?;
     let url = format!("http://{}/checkout", gateway.address);

@@ -126,7 +126,7 @@ fn create(cluster: &Cluster) -> Result<Resource> {
     let spec = json!({
         "storage": { "retention": { "whenScaled": "Delete", "whenDeleted": "Delete" } },
         "resources": { "requests": { "cpu": "20m" } },
-        "workerPools": [{ "name": "worker", "tenant": "default", "minReplicas": 1, "capacity": { "cpu": "2" } }],
+        "workerPools": [{ "name": "worker", "shared": true, "minReplicas": 1, "capacity": { "cpu": "2" } }],
         "tenants": tenants(),
         "scheduling": { "minRunSeconds": 1 },
         "limits": { "maxFinishedJobs": 1_000_000 },
@@ -200,7 +200,7 @@ pub fn check(cluster: &Cluster) -> Result<()> {
     let demo = create(cluster)?;
     if !crate::cluster::skipped("jobs are submitted at pod addresses") {
         run_checks(&demo, &FAST_CHECKS)?;
-        check_pool_token_is_hidden(&Tenant::of(&demo, "default")?)?;
+        check_pool_token_is_hidden(&Tenant::of(&demo, TEAM)?)?;
     }
     crate::command_table::check_running(&demo.cluster, demo.kind)?;
     check_removed_tenant(&demo)?;
@@ -224,7 +224,7 @@ fn a_job_queue_survives_a_lost_node_an_upgrade_and_scaling() -> Result<()> {
     for spec in [
         json!({ "logging": { "format": "Json" } }),
         json!({
-            "workerPools": [{ "name": "worker", "tenant": "default", "minReplicas": 2, "capacity": { "cpu": "2" } }],
+            "workerPools": [{ "name": "worker", "shared": true, "minReplicas": 2, "capacity": { "cpu": "2" } }],
             "replicas": 1,
         }),
     ] {
