@@ -19,13 +19,13 @@ spec:
     - jsonPath: .spec.mode
       name: Mode
       type: string
-    - jsonPath: .spec.shards
+    - jsonPath: .status.shards
       name: Shards
       type: integer
     - jsonPath: .status.readyReplicas
       name: Ready
       type: integer
-    - jsonPath: .spec.memory
+    - jsonPath: .status.memory
       name: Memory
       type: string
     - jsonPath: .status.currentVersion
@@ -2126,6 +2126,10 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              memory:
+                description: "`spec.memory`, or its default."
+                nullable: true
+                type: string
               moves:
                 description: |-
                   The restarts, planned or made, that should end the condition `Colocated`. Each member gets
