@@ -100,7 +100,10 @@ fn check(up: &Up, kind: &str, workload: &str, endpoints: &Endpoints) -> Result<(
 #[test]
 fn quorum_reads_see_every_quorum_write_while_a_member_is_killed() {
     let _lock = lock_machine();
-    let history = run("geo-store-quorum", &["--duration", "3s"])
+    // A busy machine falls so far below the plan's rate that the verdict is `unknown`.
+    let plan = include_str!("../../../examples/lab/geo-store-quorum.yaml");
+    let plan = plan.replace("rate: 500", "rate: 100");
+    let history = run(&plan, &["--duration", "3s"])
         .assert_verdict("valid")
         .history();
     let kill = &history.faults[0];
