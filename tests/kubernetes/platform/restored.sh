@@ -26,10 +26,14 @@ save() {
     -p '{"metadata": {"ownerReferences": null, "uid": null, "resourceVersion": null}, "status": null}' >"$1"
 }
 is_gone() {
-  [ -z "$($k get secrets,statefulsets,deployments,pods,services -l $generated -o name)" ]
+  [ -z "$($k get statefulsets,deployments,pods,services -l $generated -o name)" ]
 }
+# The credentials of retained claims have no owner, so that they outlive their resource.
 are_owned() {
-  ! $k get secrets -l $generated -o jsonpath='{range .items[*]}{.metadata.name} {.metadata.ownerReferences[0].kind}{"\n"}{end}' | grep ' $'
+  has secret/config-rcl-binding '.metadata.ownerReferences[0].kind' RaftCluster &&
+    has secret/webapp.shop.events-clg-user '.metadata.ownerReferences[0].name' shop &&
+    has secret/config-rcl-tls .metadata.ownerReferences '' &&
+    has secret/batch-job-tenant-a .metadata.ownerReferences ''
 }
 
 eventually $k get secret config-rcl-binding pages-che-binding events-clg-binding batch-job-binding
@@ -40,6 +44,8 @@ save secrets.json secrets -l $generated
 save resources.json "${resources[@]}"
 $k delete "${resources[@]}"
 eventually is_gone
+$k get secret config-rcl-tls batch-job-tenant-a
+$k delete secrets -l $generated
 
 echo '== The CAs, tokens and generated users stay'
 $k create -f secrets.json
