@@ -197,7 +197,7 @@ impl RolloutFixture {
         let address = self.up.members()?.first().context("no member")?.address;
         let command = format!("curl -fsS http://{address}:7073/status");
         let status: Value = serde_json::from_str(&run_shell(self.folder.path(), &[&command])?)?;
-        Ok(status["groups"][0]["featureLevel"].as_u64() > Some(2))
+        Ok(status["groups"][0]["featureLevel"].as_u64() > Some(3))
     }
 }
 

@@ -7,10 +7,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use fastrand::Rng;
 use quorate_raft_cluster_core::watch::WatchHub;
-use quorate_raft_cluster_core::{KeyValue, Limits, MVCC_LEVEL, Maintenance, MaintenanceConfig};
+use quorate_raft_cluster_core::{
+    BOUNDED_DELETE_LEVEL, KeyValue, Limits, Maintenance, MaintenanceConfig,
+};
 
 use super::machine::ObservedMachine;
-use super::model::{MAX_DELETE_SIZE, Model, READABLE};
+use super::model::{MAX_DELETE_COST, Model, READABLE};
 use super::process::TICK;
 use super::state::{Event, Mvcc, Process, Watcher, World};
 use crate::harness::{
@@ -105,7 +107,8 @@ impl Kind for Mvcc {
         };
         let nodes = if rng.u8(..3) == 0 { 1 } else { 3 };
         let group = GroupConfig {
-            feature_level: MVCC_LEVEL,
+            feature_level: BOUNDED_DELETE_LEVEL,
+            upgrade_levels: 2,
             upgrade_at: if rng.u8(..4) == 0 { ms(400) } else { 0 },
             machine: kind.machine.clone(),
             network: FaultRates::draw(rng, 20, 20, 20),
@@ -257,8 +260,9 @@ fn draw_limits(rng: &mut Rng) -> Limits {
         max_page_rows: draw_size(rng, 31),
         max_page_bytes: draw_size(rng, 63) * 64,
         max_feed_changes: draw_size(rng, 31),
-        max_delete_bytes: draw_size(rng, 7) * MAX_DELETE_SIZE,
+        max_delete_cost: draw_size(rng, 7) * MAX_DELETE_COST,
         max_full_disk_undo_bytes: draw_size(rng, 1023),
         index_page_keys: draw_size(rng, 7),
+        ..Limits::DEFAULT
     }
 }

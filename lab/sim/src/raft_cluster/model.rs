@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_etcd_proto::{Empty, EtcdError, LeaseGrantResponse};
 use quorate_raft_cluster_core::{
     Change, Command, LeaseTtls, Limits, MVCC_LEVEL, Op, OpResponse, Operation, Output, Proposal,
-    Tick, View,
+    Tick, View, delete_cost,
 };
 
 use super::keys::{Keys, event_of};
@@ -16,8 +16,8 @@ use crate::harness::{Applied, GROUP};
 use crate::queue::{Time, ms};
 
 pub(super) const READABLE: &str = "the store is readable";
-/// No delete of a client's key counts for more against [`Limits::max_delete_bytes`].
-pub(super) const MAX_DELETE_SIZE: usize = 200;
+/// No record of a client counts for more against [`Limits::max_delete_cost`].
+pub(super) const MAX_DELETE_COST: usize = 375;
 
 #[derive(Default)]
 pub(super) struct Model {
@@ -93,9 +93,9 @@ impl Model {
             let (revision, found) = (response.revision, response.into_result());
             let expected = self.execute(op.clone(), found.is_err(), entry, now, counters);
             if matches!(found, Err(EtcdError::DeleteTooLarge)) {
-                let bytes = self.keys.roll_back() * MAX_DELETE_SIZE;
+                let cost = self.keys.roll_back() * MAX_DELETE_COST;
                 assert!(
-                    bytes > self.limits.max_delete_bytes,
+                    cost > self.limits.max_delete_cost,
                     "{op:?} is not too large"
                 );
             } else {
@@ -119,6 +119,14 @@ impl Model {
         );
         self.leases
             .retain(|id, lease| !lease.is_implicit || !self.keys.of_lease(*id).is_empty());
+        for changes in entry.changes.chunk_by(|a, b| a.revision == b.revision) {
+            // The end of a lease includes the first record that exceeds the limit.
+            assert!(
+                total_cost(&changes[..changes.len() - 1]) <= self.limits.max_delete_cost,
+                "revision {} deletes too much",
+                changes[0].revision
+            );
+        }
         self.compact_for_space(&entry.changes);
         let revision = self.keys.revision();
         if entry.level < MVCC_LEVEL {
@@ -266,7 +274,7 @@ impl Model {
     /// Deletes an ended lease's keys in one revision, or the first of them if they exceed the limit.
     fn delete_keys_of(&mut self, id: i64, changes: &[Change], counters: &mut Counters) {
         let mut attached = self.keys.of_lease(id);
-        if deleted_bytes(changes) > self.limits.max_delete_bytes {
+        if total_cost(changes) > self.limits.max_delete_cost {
             counters.add_if(
                 "leases deleted in several revisions",
                 changes.len() < attached.len(),
@@ -288,6 +296,13 @@ impl Model {
             }
         }
     }
+}
+
+fn total_cost(changes: &[Change]) -> usize {
+    changes
+        .iter()
+        .filter_map(|it| Some(delete_cost(&it.key, it.previous.as_ref()?)))
+        .sum()
 }
 
 fn deleted_bytes(changes: &[Change]) -> usize {

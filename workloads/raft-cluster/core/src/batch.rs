@@ -1,4 +1,5 @@
-//! Applies a `/kv` command. Without a TTL, it has the same result at every feature level.
+//! Applies a `/kv` command. Without a TTL, and within the limit on deletes, it has the same result
+//! at every feature level.
 
 use quorate_store::StateError;
 
@@ -13,7 +14,7 @@ use crate::store::Store;
 
 pub(crate) fn apply(store: &mut Store<'_>, command: Command) -> Result<Verdict, KvError> {
     store.header.check_writable(command.needs_space())?;
-    let mut staged = Staged::new(store.table, &store.header);
+    let mut staged = Staged::for_command(store);
     for (at, condition) in (0..).zip(&command.conditions) {
         let found = mod_revision(&mut staged, &condition.key)?;
         if !condition.expect.holds(found) {
@@ -25,10 +26,16 @@ pub(crate) fn apply(store: &mut Store<'_>, command: Command) -> Result<Verdict, 
     }
     let mut leases = Vec::new();
     if command.ttls().next().is_some() {
+        // Grants are not staged, so a refusal must precede them. One record always fits.
+        if command.operations.len() > 1 {
+            for operation in &command.operations {
+                staged.charge_committed(operation.key())?;
+            }
+        }
         for ttl in command.ttls() {
             leases.push(lease::grant(store, 0, ttl, true)?);
         }
-        staged = Staged::new(store.table, &store.header);
+        staged = Staged::for_command(store);
     }
     let mut results = Vec::with_capacity(command.operations.len());
     let mut leases = leases.into_iter();

@@ -5,6 +5,7 @@ use quorate_etcd_proto::EtcdError;
 use quorate_store::StateError;
 
 use crate::change::Change;
+use crate::delete_budget::DeleteBudget;
 use crate::error::KvError;
 use crate::layout::{DEADLINES, numbered_key, record_key, split_numbered_key};
 use crate::lease::{self, Lease};
@@ -54,32 +55,34 @@ pub(crate) fn tick(store: &mut Store<'_>) -> Result<(), StateError> {
 }
 
 /// Deletes a lease's keys in one revision, and returns their size. Later ticks delete those beyond
-/// [`crate::Limits::max_delete_bytes`].
+/// the first that exceeds the [`DeleteBudget`].
 fn end(store: &mut Store<'_>, id: i64, now_ms: u64) -> Result<usize, StateError> {
     let (mut changes, mut bytes, mut result) = (Vec::new(), 0, Ok(()));
     let (rows, revision) = (&*store.table, store.header.revision + 1);
-    let max_bytes = rows.limits().max_delete_bytes;
+    let mut budget = DeleteBudget::new(rows.limits(), store.entry.level);
+    let mut fits = true;
     lease::keys(rows, id, &mut |key| {
         match rows.get(&record_key(key)) {
             Ok(None) => result = Err(corrupt(format!("a key of lease {id:x} is missing"))),
-            Ok(previous) => {
+            Ok(Some(previous)) => {
+                fits = budget.charge(key, &previous);
                 let change = Change {
                     revision,
                     key: Bytes::copy_from_slice(key),
                     stored: None,
-                    previous,
+                    previous: Some(previous),
                 };
                 bytes += change.size();
                 changes.push(change);
             }
             Err(error) => result = Err(error),
         }
-        result.is_ok() && bytes <= max_bytes
+        result.is_ok() && fits
     })?;
     result?;
     commit(store, changes)?;
     match Lease::read(store.table, id)? {
-        Some(lease) if bytes > max_bytes => Lease { ttl: 0, ..lease }.reschedule(store, now_ms),
+        Some(lease) if !fits => Lease { ttl: 0, ..lease }.reschedule(store, now_ms),
         Some(lease) => lease.remove(store),
         // An implicit lease has ended with its last key.
         None => {}

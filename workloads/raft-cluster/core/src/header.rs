@@ -10,6 +10,8 @@ use crate::table::{Rows, Table, corrupt, save};
 
 /// The feature level that adds history, leases and etcd's commands.
 pub const MVCC_LEVEL: u32 = 2;
+/// The feature level from which [`crate::Limits::max_delete_cost`] limits every revision.
+pub const BOUNDED_DELETE_LEVEL: u32 = 3;
 
 /// The store's counters. Below [`MVCC_LEVEL`], the row holds only the revision, in eight bytes.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]

@@ -65,7 +65,7 @@ impl<'a> HistoryRow<'a> {
 pub(crate) fn append(
     store: &mut Store<'_>,
     position: u32,
-    change: &Change,
+    change: &mut Change,
 ) -> Result<(), StateError> {
     let row = HistoryRow {
         position,
@@ -88,6 +88,10 @@ pub(crate) fn append(
         row.encode(),
     );
     store.header.history_bytes += (key.len() + value.len()) as u64;
+    if let (true, Some(length)) = (row.is_delete, row.previous.map(<[u8]>::len)) {
+        // The change shares the row's copy of the record, so a large delete holds only one.
+        change.previous = Some(value.slice(value.len() - length..));
+    }
     store.table.put(&key, value);
     Ok(())
 }

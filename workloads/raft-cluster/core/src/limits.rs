@@ -16,7 +16,10 @@ pub struct Limits {
     pub max_page_bytes: usize,
     /// The same for a read of the change feed, which delays the state machine.
     pub max_feed_changes: usize,
-    /// The most data that one revision deletes. Every member holds it in memory at the same time.
+    /// The most that one revision deletes or replaces, by [`crate::delete_cost`]. Applying it takes
+    /// about four times as much memory. It exceeds the cost of the largest record.
+    pub max_delete_cost: usize,
+    /// The most data that one revision deletes below [`crate::BOUNDED_DELETE_LEVEL`].
     pub max_delete_bytes: usize,
     /// While a disk is full, a revision that deletes more than this is compacted at once.
     pub max_full_disk_undo_bytes: usize,
@@ -32,6 +35,7 @@ impl Limits {
         max_page_rows: 2048,
         max_page_bytes: 1 << 20,
         max_feed_changes: 1024,
+        max_delete_cost: 16 << 20,
         max_delete_bytes: 256 << 20,
         max_full_disk_undo_bytes: 1 << 20,
         index_page_keys: 1024,

@@ -254,7 +254,7 @@ fn write<Request, Response>(
     request: &Request,
     stage: fn(&mut Staged<'_>, &Request, &mut usize) -> Result<Response, KvError>,
 ) -> Result<Response, KvError> {
-    let (mut staged, mut budget) = (Staged::new(store.table, &store.header), MAX_RESPONSE_BYTES);
+    let (mut staged, mut budget) = (Staged::for_command(store), MAX_RESPONSE_BYTES);
     let response = stage(&mut staged, request, &mut budget)?;
     let changes = staged.changes;
     commit(store, changes)?;

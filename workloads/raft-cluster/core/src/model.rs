@@ -22,6 +22,7 @@ const SMALL_LIMITS: Limits = Limits {
     max_tick_leases: 4,
     max_page_rows: 5,
     max_page_bytes: 600,
+    max_delete_cost: 4 << 10,
     max_delete_bytes: 8 << 10,
     max_full_disk_undo_bytes: 1000,
     index_page_keys: 2,

@@ -7,7 +7,8 @@ use bytes::Bytes;
 use quorate_etcd_proto::EtcdError;
 use quorate_store::StateError;
 
-use crate::change::{Change, OVERHEAD_BYTES};
+use crate::change::Change;
+use crate::delete_budget::DeleteBudget;
 use crate::error::KvError;
 use crate::header::{Header, MVCC_LEVEL};
 use crate::key_range::KeyRange;
@@ -27,18 +28,28 @@ pub(crate) struct Staged<'a> {
     positions: BTreeMap<Bytes, usize>,
     /// The last row read, by its storage key. A compare and a put of one key share that read.
     last_read: (Bytes, Option<Bytes>),
-    deleted_bytes: usize,
+    budget: DeleteBudget,
 }
 
 impl<'a> Staged<'a> {
+    /// For a request that only reads.
     pub(crate) fn new(rows: &'a dyn Rows, header: &'a Header) -> Self {
+        Self::at_level(rows, header, 0)
+    }
+
+    /// For the command that is being applied.
+    pub(crate) fn for_command(store: &'a Store<'_>) -> Self {
+        Self::at_level(&*store.table, &store.header, store.entry.level)
+    }
+
+    fn at_level(rows: &'a dyn Rows, header: &'a Header, level: u32) -> Self {
         Self {
             rows,
             header,
             changes: Vec::new(),
             positions: BTreeMap::new(),
             last_read: Default::default(),
-            deleted_bytes: 0,
+            budget: DeleteBudget::new(rows.limits(), level),
         }
     }
 
@@ -97,8 +108,21 @@ impl<'a> Staged<'a> {
         )
     }
 
+    /// Counts a key's committed record against the revision's limit, and returns it.
+    pub(crate) fn charge_committed(&mut self, key: &[u8]) -> Result<Option<Bytes>, KvError> {
+        let previous = self.committed(key)?;
+        if let Some(stored) = &previous
+            && self.budget.limits_single_keys()
+            && !self.budget.charge(key, stored)
+        {
+            return Err(EtcdError::DeleteTooLarge.into());
+        }
+        Ok(previous)
+    }
+
     pub(crate) fn put(&mut self, key: &[u8], value: Bytes, lease: i64) -> Result<&Change, KvError> {
-        let (previous, revision) = (self.committed(key)?, self.header.revision + 1);
+        let previous = self.charge_committed(key)?;
+        let revision = self.header.revision + 1;
         let meta = previous.as_deref().map(RecordMeta::of).transpose()?;
         let record = Record {
             create_revision: meta.map_or(revision, |meta| meta.create_revision),
@@ -118,18 +142,18 @@ impl<'a> Staged<'a> {
 
     /// Deletes the keys of a range, and returns their changes.
     pub(crate) fn delete(&mut self, range: &KeyRange<'_>) -> Result<&[Change], KvError> {
-        let (mut found, mut bytes) = (Vec::new(), self.deleted_bytes);
-        let max_bytes = self.rows.limits().max_delete_bytes;
-        let fits = self.scan(range, &mut |key, stored| {
-            found.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(stored)));
-            bytes += OVERHEAD_BYTES + key.len() + stored.len();
-            Ok(bytes <= max_bytes)
-        })?;
-        // Members of earlier versions delete single keys without a limit.
-        if !fits && matches!(range, KeyRange::Span(..)) {
+        // The range is measured first, so that a refusal copies nothing.
+        let mut budget = self.budget;
+        let fits = self.scan(range, &mut |key, stored| Ok(budget.charge(key, stored)))?;
+        if !fits && (budget.limits_single_keys() || matches!(range, KeyRange::Span(..))) {
             return Err(EtcdError::DeleteTooLarge.into());
         }
-        self.deleted_bytes = bytes;
+        self.budget = budget;
+        let mut found = Vec::new();
+        self.scan(range, &mut |key, stored| {
+            found.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(stored)));
+            Ok(true)
+        })?;
         let first = self.changes.len();
         for (key, previous) in found {
             self.push(key, None, Some(previous))?;
@@ -163,7 +187,7 @@ impl<'a> Staged<'a> {
 }
 
 /// Writes the changes as the next revision, if there are any.
-pub(crate) fn commit(store: &mut Store<'_>, changes: Vec<Change>) -> Result<(), StateError> {
+pub(crate) fn commit(store: &mut Store<'_>, mut changes: Vec<Change>) -> Result<(), StateError> {
     store.header.revision += u64::from(!changes.is_empty());
     let deleted = changes.iter().filter(|change| change.stored.is_none());
     // Copying the deleted values into the history would take the space that is left.
@@ -172,7 +196,7 @@ pub(crate) fn commit(store: &mut Store<'_>, changes: Vec<Change>) -> Result<(), 
     {
         compaction::advance(&mut store.header, u64::MAX);
     }
-    for (position, change) in (0..).zip(&changes) {
+    for (position, change) in (0..).zip(&mut changes) {
         assert_eq!(change.revision, store.header.revision);
         if store.entry.level >= MVCC_LEVEL {
             history::append(store, position, change)?;

@@ -11,6 +11,7 @@ use quorate_store::{Read, StateError};
 
 use crate::alarm::Alarms;
 use crate::change::Compacted;
+use crate::delete_budget::delete_cost;
 use crate::error::KvError;
 use crate::hash_check::{self, HashAction};
 use crate::header::Header;
@@ -132,6 +133,22 @@ impl<'a> View<'a> {
         Ok(())
     }
 
+    /// The exclusive end of the first step of a large delete; `None` if it covers the whole range.
+    /// A step has at least one key. It takes half of the limit, which leaves room for other writes.
+    pub fn delete_step_end(&self, keys: &KeyRange<'_>) -> Result<Option<Bytes>, KvError> {
+        let mut cost = 0;
+        let mut end = None;
+        self.scan(keys, 0, &mut |key, stored| {
+            let is_first = cost == 0;
+            cost += delete_cost(key, stored);
+            if !is_first && cost > self.limits.max_delete_cost / 2 {
+                end = Some(Bytes::copy_from_slice(key));
+            }
+            end.is_none()
+        })?;
+        Ok(end)
+    }
+
     /// The next changes after a revision whose keys match. A page never splits a revision.
     pub fn changes(
         &self,
@@ -156,6 +173,11 @@ impl<'a> View<'a> {
             header,
             ..lease::time_to_live(self, id, with_keys)?
         })
+    }
+
+    /// Whether a lease has ended, and ticks are still deleting its keys.
+    pub fn is_lease_draining(&self, id: i64) -> Result<bool, StateError> {
+        Ok(Lease::read(self, id)?.is_some_and(|lease| lease.ttl == 0))
     }
 
     /// The IDs of all leases.

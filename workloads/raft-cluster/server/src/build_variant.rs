@@ -41,7 +41,7 @@ impl Default for Build {
     fn default() -> Self {
         Self {
             version: VERSION,
-            feature_level: quorate_raft_cluster_core::MVCC_LEVEL,
+            feature_level: quorate_raft_cluster_core::BOUNDED_DELETE_LEVEL,
             wrap_disk: |disk| disk,
             wrap_routes: |routes| routes,
             unready: None,

@@ -8,6 +8,7 @@ from gateway import (
     IS_ETCD,
     NOT_FOUND,
     Case,
+    Refused,
     call,
     get,
     grant,
@@ -144,9 +145,32 @@ class Transactions(Case):
 
 
 class LargeDelete(Case):
-    def test_previous_pairs_may_exceed_a_replicated_response(self):
-        pairs = [(key, key * 1_400_000) for key in "abcdefghijklm"]
-        last = max(put(*pair) for pair in pairs)
-        response = call("kv/deleterange", key="a", range_end="z", prev_kv=True)
-        self.assertTrue([(kv["key"], kv["value"]) for kv in response["prev_kvs"]] == pairs)
-        self.assertEqual((response["deleted"], revision(response), keys()), (13, last + 1, ""))
+    """The keys hold 18 MB, which is more than one revision of a RaftCluster may delete."""
+
+    KEYS = "abcdefghijklm"
+
+    def fill(self, **more):
+        return max(put(key, key * 1_400_000, **more) for key in self.KEYS)
+
+    def test_a_range_is_deleted_in_steps(self):
+        put("z")
+        last = self.fill()
+        response = call("kv/deleterange", key="a", range_end="z")
+        self.assertEqual((response["deleted"], revision(response), keys()), (13, last + (1 if IS_ETCD else 3), "z"))
+        self.assertEqual(keys("a", "z", revision=last, keys_only=True), self.KEYS)
+
+    def test_a_revocation_returns_after_the_last_key_is_deleted(self):
+        lease = grant()
+        last = self.fill(lease=lease)
+        response = call("lease/revoke", ID=lease)
+        self.assertEqual((revision(response), keys()), (last + (1 if IS_ETCD else 2), ""))
+
+    def test_a_delete_that_needs_one_revision_is_refused(self):
+        if IS_ETCD:
+            self.skipTest("etcd has no limit")
+        self.fill()
+        with self.assertRaisesRegex(Refused, "nothing was deleted"):
+            call("kv/deleterange", key="a", range_end="z", prev_kv=True)
+        with self.assertRaisesRegex(Refused, "too much data to delete"):
+            txn(op("delete_range", "a", range_end="z"))
+        self.assertEqual(keys(keys_only=True), self.KEYS)

@@ -1,6 +1,7 @@
 //! Tests of the state machine through its commands and views. The limits of pages and steps are
 //! small here, so that a few keys cross them.
 
+mod deletes;
 mod history;
 mod leases;
 mod maintenance;

@@ -20,13 +20,13 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 fn main() -> ExitCode {
     let next = Build {
         version: "0.2.0",
-        feature_level: 3,
+        feature_level: 4,
         ..Build::default()
     };
     let broken = Build {
         version: "0.3.0",
         // A group that was raised to this level could not be rolled back.
-        feature_level: 4,
+        feature_level: 5,
         ..Build::default()
     };
     start(match variant_name().as_str() {

@@ -42,7 +42,9 @@ pub async fn delete_range(call: &Call, request: DeleteRangeRequest) -> Result<De
             Ok(DeleteRangeResponse { header, ..response })
         }
         Ok(_) => Err(unexpected_output()),
-        Err(error) if error.is(EtcdError::ResponseTooLarge) => {
+        Err(error)
+            if error.is(EtcdError::DeleteTooLarge) || error.is(EtcdError::ResponseTooLarge) =>
+        {
             Box::pin(large_delete::delete(call, request)).await
         }
         Err(error) => Err(error),

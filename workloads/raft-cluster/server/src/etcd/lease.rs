@@ -1,5 +1,7 @@
 //! The Lease service.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use futures::StreamExt;
 use prost::Message;
@@ -18,6 +20,7 @@ use crate::access::Rights;
 
 /// The concurrent renewals of one stream. A client sends those of all its leases over one.
 const MAX_RENEWALS: usize = 1024;
+const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub async fn grant(call: &Call, mut request: LeaseGrantRequest) -> Result<LeaseGrantResponse> {
     call.current_rights().await?;
@@ -33,8 +36,22 @@ pub async fn grant(call: &Call, mut request: LeaseGrantRequest) -> Result<LeaseG
 
 pub async fn revoke(call: &Call, request: LeaseRevokeRequest) -> Result<HeaderResponse> {
     check_keys(call, &call.current_rights().await?, request.id)?;
-    let (header, _) = call.propose(Op::LeaseRevoke(request.id)).await?;
+    let (mut header, _) = call.propose(Op::LeaseRevoke(request.id)).await?;
+    // Ticks delete the keys beyond one revision's limit, and the client expects them all to be gone.
+    if is_draining(call, request.id) {
+        while is_draining(call, request.id) {
+            tokio::time::sleep(DRAIN_POLL_INTERVAL).await;
+        }
+        header = call.server.current_header()?;
+    }
     Ok(HeaderResponse { header })
+}
+
+/// False if this member cannot read its state, so that a shutdown does not fail a revocation that
+/// is committed.
+fn is_draining(call: &Call, id: i64) -> bool {
+    let found = call.server.read(|view| Ok(view.is_lease_draining(id)?));
+    matches!(found, Ok((_, true)))
 }
 
 pub async fn keep_alive(call: Call, requests: Chunks) -> Result<Response> {

@@ -96,7 +96,7 @@ async fn scan(server: Arc<Server>, request: RangeRequest) -> Result<Response> {
 }
 
 /// Builds the response to a range in memory.
-pub async fn buffered_range(server: &Arc<Server>, request: RangeRequest) -> Result<Bytes> {
+async fn buffered_range(server: &Arc<Server>, request: RangeRequest) -> Result<Bytes> {
     buffered(server, move |server, view, max_bytes| {
         let header = server.header(view.revision()?);
         Ok(prefixed(&RangeResponse {
