@@ -11,9 +11,10 @@ use quorate_server_base::write_timeout::WriteTimeout;
 use tokio::io::{AsyncReadExt, ReadHalf, WriteHalf};
 use tokio_util::sync::CancellationToken;
 
+use super::memory_budget::Reservation;
 use super::response_writer::write_chunks;
 use super::shard::{Outbox, Shard};
-use super::{now, token_login};
+use super::{now, refusals, token_login};
 
 /// A client that reads nothing for this long is disconnected.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -29,16 +30,13 @@ const MAX_MUTE_MS: u64 = 60_000;
 const MAX_IN_FLIGHT: usize = 64;
 /// Reading also pauses while this many response bytes are unsent.
 const MAX_UNSENT_BYTES: usize = 64 << 10;
-/// How often a large request checks for free memory budget.
-const BUDGET_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The size of a frame's length prefix.
 const LENGTH: usize = 4;
-/// The read buffer size of an idle connection.
+/// The read buffer that every connection has. A longer request needs a reservation.
 const IDLE_BUFFER_BYTES: usize = 1 << 10;
-/// The minimum buffer growth for a large request.
-const MIN_READ_BYTES: usize = 64 << 10;
-/// The next growth, which fits a producer's full batch. Each growth copies the buffer.
-const FULL_BATCH_BYTES: usize = 1 << 20;
+/// A request makes progress each time that this fraction of its length has arrived. If every byte
+/// counted, a client could keep its reservation forever.
+const PROGRESS_DIVISOR: usize = 16;
 
 /// Serves a client until either side ends the connection.
 pub async fn serve(
@@ -77,6 +75,7 @@ pub async fn serve(
         ended = send(writer, client.1) => ended,
         () = client.1.evicted.notified() => {
             shard.borrow().metrics.evicted.inc();
+            refusals::record_eviction();
             let why = "the connection stalled while it held memory that other clients need";
             Err(io::Error::new(ErrorKind::InvalidData, why))
         }
@@ -94,79 +93,80 @@ async fn receive(
     max_request_bytes: usize,
     last_is_write: &mut bool,
 ) -> io::Result<()> {
-    let (mut input, mut has_grown) = (BytesMut::new(), false);
+    let wait_for_capacity = async |max_in_flight: usize| {
+        while shard.borrow().broker.in_flight(client) >= max_in_flight
+            || outbox.unsent() >= MAX_UNSENT_BYTES
+            || shard.borrow().broker.is_blocked(client)
+        {
+            outbox.emptied.notified().await;
+        }
+    };
+    let mut input = BytesMut::new();
     loop {
-        let max_bytes = match shard.borrow().broker.is_authenticated(client) {
-            true => max_request_bytes,
-            false => MAX_UNAUTHENTICATED_BYTES,
+        let max_bytes = if shard.borrow().broker.is_authenticated(client) {
+            max_request_bytes
+        } else {
+            MAX_UNAUTHENTICATED_BYTES
         };
-        let missing = match take_frame(&mut input, max_bytes)? {
-            Ok(frame) => {
-                let is_write = Broker::is_pipelined(&frame);
-                let max_in_flight = if is_write { MAX_IN_FLIGHT } else { 1 };
-                while shard.borrow().broker.in_flight(client) >= max_in_flight
-                    || outbox.unsent() >= MAX_UNSENT_BYTES
-                    || shard.borrow().broker.is_blocked(client)
-                {
-                    outbox.emptied.notified().await;
-                }
-                outbox.unhandled.release(LENGTH + frame.len(), now());
-                has_grown |= frame.len() > IDLE_BUFFER_BYTES;
-                *last_is_write = is_write;
-                let taken = shard.borrow_mut().request(client, frame);
-                if let Err(error) = taken {
-                    let metrics = &shard.borrow().metrics;
-                    match error {
-                        BadRequest::Acks0Failed(_) => metrics.acks0_failures.inc(),
-                        BadRequest::Unauthenticated
-                        | BadRequest::SessionExpired
-                        | BadRequest::Starting => {}
-                        _ => metrics.malformed.inc(),
-                    }
-                    return Err(io::Error::new(ErrorKind::InvalidData, error));
-                }
-                let login = shard.borrow_mut().broker.begin_token_login(client);
-                if let Some(login) = login {
-                    // Boxed, or every connection's task would keep the space of its state.
-                    Box::pin(token_login::finish(shard, login)).await?;
-                }
-                let muted_until = shard.borrow().broker.muted_until(client);
-                if muted_until > 0
-                    && let Ok(pause @ 1..) = u64::try_from(muted_until - now())
-                {
-                    shard.borrow().metrics.throttled.inc();
-                    tokio::time::sleep(Duration::from_millis(pause.min(MAX_MUTE_MS))).await;
+        let frame = match frame_length(&input, max_bytes)? {
+            Some(length) if input.len() >= LENGTH + length => {
+                input.advance(LENGTH);
+                input.split_to(length).freeze()
+            }
+            // The idle buffer fills first, so a client that only announces a length holds nothing.
+            Some(length) if input.len() >= IDLE_BUFFER_BYTES => {
+                // A request that the broker cannot take yet would hold its memory for nothing.
+                wait_for_capacity(MAX_IN_FLIGHT).await;
+                let start = &input[LENGTH..];
+                let read = read_large_frame(&mut reader, start, length, &outbox.unhandled);
+                let Some(frame) = read.await? else {
+                    return Ok(());
+                };
+                input.clear();
+                frame
+            }
+            _ => {
+                input.reserve(IDLE_BUFFER_BYTES - input.len());
+                if reader.read_buf(&mut input).await? == 0 {
+                    return Ok(());
                 }
                 continue;
             }
-            Err(missing) => missing,
         };
-        // Release the buffer of a large request, or the connection would keep it.
-        if std::mem::take(&mut has_grown) {
-            input = BytesMut::from(&input[..]);
+        let is_write = Broker::is_pipelined(&frame);
+        wait_for_capacity(if is_write { MAX_IN_FLIGHT } else { 1 }).await;
+        outbox.unhandled.release(outbox.unhandled.bytes(), now());
+        *last_is_write = is_write;
+        let taken = shard.borrow_mut().request(client, frame);
+        if let Err(error) = taken {
+            let metrics = &shard.borrow().metrics;
+            match error {
+                BadRequest::Acks0Failed(_) => metrics.acks0_failures.inc(),
+                BadRequest::Unauthenticated | BadRequest::SessionExpired | BadRequest::Starting => {
+                }
+                _ => metrics.malformed.inc(),
+            }
+            return Err(io::Error::new(ErrorKind::InvalidData, error));
         }
-        while input.len() >= IDLE_BUFFER_BYTES && shard.borrow().budget.available() == 0 {
-            tokio::time::sleep(BUDGET_POLL_INTERVAL).await;
+        let login = shard.borrow_mut().broker.begin_token_login(client);
+        if let Some(login) = login {
+            // Boxed, or every connection's task would keep the space of its state.
+            Box::pin(token_login::finish(shard, login)).await?;
         }
-        // Allocate by the bytes received, not by the declared length. The idle buffer fills first,
-        // because the budget does not count the page that a larger one would make resident.
-        let growth = match input.len() {
-            received @ 0..IDLE_BUFFER_BYTES => IDLE_BUFFER_BYTES - received,
-            IDLE_BUFFER_BYTES..MIN_READ_BYTES => missing.clamp(IDLE_BUFFER_BYTES, MIN_READ_BYTES),
-            received => missing.clamp(IDLE_BUFFER_BYTES, received.max(FULL_BATCH_BYTES)),
-        };
-        input.reserve(growth);
-        match reader.read_buf(&mut input).await? {
-            0 => return Ok(()),
-            read => outbox.unhandled.add(read, now()),
+        let muted_until = shard.borrow().broker.muted_until(client);
+        if muted_until > 0
+            && let Ok(pause @ 1..) = u64::try_from(muted_until - now())
+        {
+            shard.borrow().metrics.throttled.inc();
+            tokio::time::sleep(Duration::from_millis(pause.min(MAX_MUTE_MS))).await;
         }
     }
 }
 
-/// Takes the first frame without its length prefix, or returns how many bytes are missing.
-fn take_frame(input: &mut BytesMut, max_bytes: usize) -> io::Result<Result<Bytes, usize>> {
+/// The length of the first frame without its prefix, or `None` if the prefix is incomplete.
+fn frame_length(input: &[u8], max_bytes: usize) -> io::Result<Option<usize>> {
     let Some(mut length) = input.get(..LENGTH) else {
-        return Ok(Err(0));
+        return Ok(None);
     };
     let length = length.get_u32() as usize;
     if length > max_bytes {
@@ -174,11 +174,31 @@ fn take_frame(input: &mut BytesMut, max_bytes: usize) -> io::Result<Result<Bytes
             format!("a request of {length} bytes is longer than maxRequestBytes ({max_bytes})");
         return Err(io::Error::new(ErrorKind::InvalidData, reason));
     }
-    if input.len() < LENGTH + length {
-        return Ok(Err(LENGTH + length - input.len()));
+    Ok(Some(length))
+}
+
+/// Reserves a frame's whole length, and reads what follows `start`. `None` if the client has gone.
+async fn read_large_frame(
+    reader: &mut ReadHalf<WriteTimeout<Conn>>,
+    start: &[u8],
+    length: usize,
+    reservation: &Reservation,
+) -> io::Result<Option<Bytes>> {
+    reservation.reserve(length, now).await;
+    let mut frame = BytesMut::with_capacity(length);
+    frame.extend_from_slice(start);
+    let mut rest = AsyncReadExt::take(reader, (length - start.len()) as u64);
+    let mut last_progress = frame.len();
+    while frame.len() < length {
+        if rest.read_buf(&mut frame).await? == 0 {
+            return Ok(None);
+        }
+        if frame.len() - last_progress >= length / PROGRESS_DIVISOR {
+            last_progress = frame.len();
+            reservation.record_progress(now());
+        }
     }
-    input.advance(LENGTH);
-    Ok(Ok(input.split_to(length).freeze()))
+    Ok(Some(frame.freeze()))
 }
 
 async fn send(mut writer: WriteHalf<WriteTimeout<Conn>>, outbox: &Outbox) -> io::Result<()> {

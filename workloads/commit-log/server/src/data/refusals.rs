@@ -15,6 +15,15 @@ pub fn record_partition_limit(reason: &str) {
     refusals::record(Cause::Overloaded, reason);
 }
 
+/// Counts a connection that was closed to free buffer memory.
+pub fn record_eviction() {
+    refusals::record(
+        Cause::MemoryFull,
+        "Kafka connections are closed, because they stall while they hold buffer memory that \
+         other clients need; look for slow clients, or raise the memory request",
+    );
+}
+
 /// `None` for a redirect, a missing topic, or a regular step of a protocol.
 fn cause(error: ErrorCode) -> Option<Cause> {
     use ErrorCode as E;

@@ -17,7 +17,7 @@ use quorate_store::LogError;
 use quorate_wire::commit_log::CommitLogSize;
 use tokio::sync::Notify;
 
-use super::memory_budget::{MemoryBudget, Reservation};
+use super::memory_budget::{Direction, MemoryBudget, Reservation};
 use super::recovery_progress::ProgressTracker;
 use super::replay_throttle::ReplayThrottle;
 use super::transport::Transport;
@@ -40,7 +40,7 @@ pub struct Outbox {
     frames: RefCell<VecDeque<Frame>>,
     /// The response bytes not sent yet.
     unsent: Reservation,
-    /// The request bytes received but not handled yet.
+    /// The whole length of the request that is being read, until it is handled.
     pub unhandled: Reservation,
     /// Signals that the connection must close to free memory.
     pub evicted: Notify,
@@ -56,8 +56,8 @@ impl Outbox {
     fn new(budget: &Rc<MemoryBudget>) -> Self {
         Self {
             frames: RefCell::default(),
-            unsent: Reservation::new(budget),
-            unhandled: Reservation::new(budget),
+            unsent: Reservation::new(budget, Direction::Response),
+            unhandled: Reservation::new(budget, Direction::Request),
             evicted: Notify::new(),
             isolated: Notify::new(),
             filled: Notify::new(),
@@ -252,7 +252,7 @@ impl Shard {
         self.next_tick
     }
 
-    /// Closes stalled connections when the memory budget is more than half used.
+    /// Closes stalled connections when the memory budget is more than half used, or a request waits.
     pub fn evict_stalled(&self) {
         let shares = self.clients.values();
         let shares = shares.flat_map(|one| [(&one.unsent, one), (&one.unhandled, one)]);

@@ -10,6 +10,7 @@ use quorate_kafka::{
     NewRecord, ProducerStamp, Reader, Request, build_batch, encode_request, read_response,
 };
 use quorate_server_base::metrics::Registry;
+use quorate_server_base::refusals::{Cause, is_recent};
 use quorate_store::MemFs;
 
 use super::*;
@@ -282,19 +283,49 @@ fn a_slow_reader_gets_backpressure_and_every_response() {
 }
 
 #[test]
-fn stalled_requests_are_evicted_to_free_memory() {
+fn a_stalled_request_is_evicted_and_counted_as_a_refusal() {
     let member = Member::start(&MemFs::default());
     member.write(&[]);
-    let clients = [(); 2].map(|()| member.client());
-    let mut half = vec![0; HELD / 2];
-    half[..4].copy_from_slice(&(4_u32 << 20).to_be_bytes());
-    for mut client in &clients {
-        client.write_all(&half).unwrap();
-    }
-    wait("the budget is exhausted", || {
-        member.metrics.held_bytes.get() == HELD as i64
+    let mut stalled = member.client();
+    let mut start = vec![0; 2048];
+    start[..4].copy_from_slice(&(4_u32 << 20).to_be_bytes());
+    stalled.write_all(&start).unwrap();
+    wait("the whole length is reserved", || {
+        member.metrics.held_bytes.get() == 4 << 20
     });
     member.write(&[&vec![7; 1_000_000]]);
-    assert!(member.metrics.evicted.get() > 0);
+    assert_eq!(member.metrics.evicted.get(), 1);
+    assert!(is_recent(Cause::MemoryFull));
+    member.stop();
+}
+
+#[test]
+fn an_announced_length_reserves_nothing() {
+    let member = Member::start(&MemFs::default());
+    let mut silent = member.client();
+    silent.write_all(&(4_u32 << 20).to_be_bytes()).unwrap();
+    member.write(&[&vec![7; 1_000_000]]);
+    assert_eq!(member.metrics.evicted.get(), 0);
+    member.stop();
+}
+
+#[test]
+fn half_sent_requests_that_exceed_the_budget_all_finish() {
+    let member = Member::start(&MemFs::default());
+    member.write(&[]);
+    let frame = encode_request(1, 9, "me", &produce(&vec![7; 3_500_000])).concat();
+    let (first, rest) = frame.split_at(HELD / 2);
+    std::thread::scope(|scope| {
+        for mut client in [(); 3].map(|()| member.client()) {
+            scope.spawn(move || {
+                for part in first.chunks(HELD / 8).chain([rest]) {
+                    client.write_all(part).unwrap();
+                    std::thread::sleep(Duration::from_millis(200));
+                }
+                assert_eq!(receive::<ProduceRequest>(&client, 9).topics.len(), 1);
+            });
+        }
+    });
+    assert_eq!(member.metrics.evicted.get(), 0);
     member.stop();
 }
