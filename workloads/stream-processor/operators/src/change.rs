@@ -59,6 +59,8 @@ pub enum Rejection {
     Late,
     /// An expression failed, with this message.
     Failed(String),
+    /// The row lacks a value that the database did not log, so no edit of the script can repair it.
+    Incomplete(String),
 }
 
 /// A row that an operator did not process.

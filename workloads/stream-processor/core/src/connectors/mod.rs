@@ -36,6 +36,8 @@ use source::{ReadBatch, Sources};
 
 const CHANGES_ADVICE: &str = "correct spec.sql. This is a change of a row, so skipping it with spec.deadLetter \
                               would leave the results wrong";
+const INCOMPLETE_ROW_ADVICE: &str = "to get past this event, set spec.deadLetter. Its row is then missing from the \
+                                     results until that snapshot arrives";
 const LOST_CHANGES_ADVICE: &str = "the results lack these changes. Write the whole table to a new topic, and read that \
                                    with spec.reset into a new sink topic";
 const TRUNCATE_ADVICE: &str = "skipping it would leave the deleted rows in the results. Write the whole table to a \
@@ -324,7 +326,9 @@ impl Connectors {
             match encoder.encode(change, &self.registry.schemas, now) {
                 Ok(Some(record)) => self.sinks.write(*target, record),
                 Ok(None) => return,
-                Err(error) => return self.reject_row(node, 0, &change.row, Some(&error), now),
+                Err(error) => {
+                    return self.reject_row(node, 0, &change.row, &Rejection::Failed(error), now);
+                }
             }
         }
         self.counters.records_out += 1;
@@ -333,11 +337,7 @@ impl Connectors {
     /// Counts a row that a node has rejected, and writes a dead letter. Without a dead-letter topic,
     /// a failed row halts the job.
     pub fn reject(&mut self, node: usize, rejected: &Rejected, now: i64) {
-        let error = match &rejected.reason {
-            Rejection::Late => None,
-            Rejection::Failed(error) => Some(error.as_str()),
-        };
-        self.reject_row(node, rejected.input, &rejected.row, error, now);
+        self.reject_row(node, rejected.input, &rejected.row, &rejected.reason, now);
     }
 
     fn reject_row(
@@ -345,9 +345,13 @@ impl Connectors {
         node: usize,
         input: usize,
         row: &[Value],
-        error: Option<&str>,
+        reason: &Rejection,
         now: i64,
     ) {
+        let error = match reason {
+            Rejection::Late => None,
+            Rejection::Failed(error) | Rejection::Incomplete(error) => Some(error.as_str()),
+        };
         let NodeEntry {
             id,
             inputs,
@@ -371,7 +375,9 @@ impl Connectors {
         } else if let Some(error) = error.map(shorten)
             && self.halt.as_ref().is_none_or(Halt::allows_checkpoints)
         {
-            let advice = if *reads_changes {
+            let advice = if matches!(reason, Rejection::Incomplete(_)) {
+                INCOMPLETE_ROW_ADVICE
+            } else if *reads_changes {
                 CHANGES_ADVICE
             } else {
                 "correct spec.sql, or set spec.deadLetter to skip such rows"

@@ -1,6 +1,7 @@
 //! Scripted tests of the runtime. The simulator covers random faults.
 
 mod changed_columns;
+mod changed_keys;
 mod edits;
 mod event_time;
 mod fan_out;

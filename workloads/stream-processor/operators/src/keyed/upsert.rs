@@ -91,7 +91,9 @@ impl KeyedOperator for Normalize {
         }
         let old = self.stored(key, store)?;
         if let Some(error) = self.complete(&mut change.row, old.as_ref()) {
-            store.output.reject(0, change.row, Rejection::Failed(error));
+            store
+                .output
+                .reject(0, change.row, Rejection::Incomplete(error));
         } else {
             store.put_record(0, key, |out| encode_row(&change.row, out));
             store.emit_update(old, Some(change.row));

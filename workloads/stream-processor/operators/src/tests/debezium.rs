@@ -88,7 +88,7 @@ fn send(job: &mut Job, event: Json) -> Result<String, String> {
     }
     changes.into_iter().for_each(|it| job.send_change(it));
     match job.rejected.pop() {
-        Some(Rejection::Failed(error)) => {
+        Some(Rejection::Failed(error) | Rejection::Incomplete(error)) => {
             assert_eq!(job.changes(), "");
             Err(error)
         }
