@@ -74,8 +74,17 @@
 - { kind: Cache, old: {}, new: { shards: 2, sharding: Client, hotKeyRequests: 5 } }
 - { kind: Cache, old: {}, new: { memory: 1Gi } }
 - { kind: Cache, old: { persistence: { enabled: false } }, new: { persistence: { enabled: false }, memory: 1Gi }, warns: ["spec.persistence: is off"] }
-- { kind: Cache, old: { eviction: S3Fifo, persistence: { enabled: false } }, new: { eviction: S3Fifo } }
-- { kind: Cache, old: { persistence: { enabled: false } }, new: { memory: 1Gi } }
+- kind: Cache
+  old: { eviction: S3Fifo, persistence: { enabled: false } }
+  new: { eviction: S3Fifo }
+  warns: ["spec.persistence.enabled false -> true: a log limits"]
+  refused: "Add `persistence: {enabled: false}`"
+- kind: Cache
+  old: { mode: Replicated, persistence: { enabled: false } }
+  new: { mode: Replicated, memory: 1Gi }
+  warns: [spec.persistence.enabled false -> true]
+  refused: "Add `persistence: {enabled: false}`"
+- { kind: Cache, old: { persistence: { enabled: false } }, new: { persistence: {} }, warns: [spec.persistence.enabled false -> true] }
 - { kind: Cache, old: { persistence: { enabled: false } }, new: {}, warns: [spec.persistence.enabled false -> true], refused: "Add `persistence: {enabled: false}`" }
 - { kind: Cache, old: { persistence: { enabled: false } }, new: { persistence: { enabled: false }, mode: Replicated, memory: 1Gi } }
 - kind: Cache

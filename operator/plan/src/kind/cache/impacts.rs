@@ -81,7 +81,7 @@ fn of_persistence(old: &CacheSpec, new: &CacheSpec) -> Option<Impact> {
     let effect = match (old.persistence(), new.persistence()) {
         (Some(_), Some(_)) => return None,
         (Some(_), None) => "is turned off, so every member restarts without its keys",
-        (None, Some(_)) => return of_new_persistence(old, new, has_no_copy),
+        (None, Some(_)) => return Some(of_new_persistence(old, has_no_copy)),
         (None, None) => {
             // A standalone member's keys are staged while it gets its first volume.
             let is_staged = old.tier.is_none() && new.tier.is_some();
@@ -96,16 +96,14 @@ fn of_persistence(old: &CacheSpec, new: &CacheSpec) -> Option<Impact> {
 }
 
 /// The members of a volatile cache restart to get persistence. A replica or the staging pod keeps the keys in memory meanwhile.
-fn of_new_persistence(old: &CacheSpec, new: &CacheSpec, has_no_copy: bool) -> Option<Impact> {
+fn of_new_persistence(old: &CacheSpec, has_no_copy: bool) -> Impact {
     let effect = if has_no_copy {
         "the members must restart for that, which loses their keys unless an earlier edit adds replicas"
     } else if old.tier.is_some() {
         "the members must restart for that, which drops the values in the tier"
-    } else if new.eviction.protection() > 0 && new.memory == old.memory {
-        "its buffers take up to 31Mi of memory, so the keys of a nearly full cache no longer fit unless you raise memory"
     } else {
-        return None;
+        "a log limits the writes of one request to a sixteenth of memory, and its buffers take up to 31Mi from the keys"
     };
     let impact = Impact::new("spec.persistence.enabled", effect).with_values(false, true);
-    Some(impact.unless_stated("/spec/persistence".into()))
+    impact.unless_stated("/spec/persistence".into())
 }
