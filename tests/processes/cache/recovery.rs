@@ -1,11 +1,12 @@
-//! Tests a shard whose in-sync members all restart without their keys, and one whose primary dies ahead of its replicas.
+//! Tests a shard whose in-sync members all restart without their keys, and ones whose primary dies ahead of its replicas or
+//! during a resync.
 
 use anyhow::{Context, Result, ensure};
 use quorate_testkit::{Member, condition, signal};
 use rustix::process::Signal;
 use serde_json::json;
 
-use super::primary::primary;
+use super::primary::{primary, wait_failover};
 use super::{Cache, DEADLINE, KIND, volatile};
 use crate::test_lock::lock_machine;
 
@@ -86,4 +87,49 @@ fn a_failover_that_may_lose_writes_is_reported() -> Result<()> {
         Ok(reported.2.contains(&format!("replaced {}", old.name)))
     })?;
     cache.up.wait_ready(KIND, "demo", DEADLINE)
+}
+
+#[test]
+#[ignore = "it takes a minute: make soak PART=processes/cache"]
+fn a_primary_that_dies_during_a_resync_loses_no_key() -> Result<()> {
+    quorate_requirements::require!(REDIS_TOOLS);
+    let _lock = lock_machine();
+    let spec = json!({ "mode": "Cluster", "shards": 1 });
+    let cache = Cache::of(&spec, tempfile::tempdir()?)?;
+    let old = primary(&cache, 0)?;
+    let write = "(seq -f 'key%g value' 60000 | xargs -n 2000 echo mset; echo wait 2 0)";
+    ensure!(cli(&cache, &old, write)? == "OK\n".repeat(60) + "2\n");
+    let mut members = cache.up.members()?.into_iter();
+    let replica = members.find(|it| it.name != old.name);
+    let replica = replica.context("no replica")?;
+
+    signal(replica.pid, Signal::STOP)?;
+    // These 60 MB exceed the backlog, so the replica needs a resync.
+    let write = r#"seq -f 'append large%g' 600 | sed "s/\$/ $(printf %0100000d 0)/""#;
+    let written = cli(&cache, &old, write);
+    let resumed = signal(replica.pid, Signal::CONT);
+    ensure!(written? == "100000\n".repeat(600));
+    resumed?;
+    // A resync takes less time than a few polls of `Up::wait`.
+    let info = format!("redis-cli -h {} -p 26379 info replication", replica.address);
+    let is_syncing = format!("{info} | grep -q master_sync_in_progress:1");
+    cache
+        .run_shell(&[&format!(
+            "timeout 60 sh -c 'until {is_syncing}; do :; done' && kill -9 {}",
+            old.pid
+        )])
+        .context("no resync began")?;
+
+    wait_failover(&cache, 0, &old.name)?;
+    cache.up.wait_restarted(&[old], DEADLINE)?;
+    cache.up.wait_ready(KIND, "demo", DEADLINE)?;
+    for member in cache.up.members()? {
+        cache.up.wait("a member has every key", DEADLINE, || {
+            Ok(cli(&cache, &member, "echo dbsize")? == "60600\n")
+        })?;
+    }
+    let resource = cache.up.get(KIND, "demo")?;
+    let reset = condition(&resource, "DataReset");
+    ensure!(reset.as_ref().is_none_or(|it| it.0 == "False"), "{reset:?}");
+    Ok(())
 }

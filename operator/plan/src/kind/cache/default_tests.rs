@@ -1,11 +1,12 @@
 //! Tests of a Cache's defaults, and of what a running one keeps.
 
+use k8s_openapi::ByteString;
 use quorate_api::{Cache, RetentionPolicy};
 use serde_json::{Value, json};
 
 use super::Caches;
 use crate::enumeration::desired;
-use crate::{AnyDesired, Desired, Invalid, Observed, Stage};
+use crate::{AnyDesired, Dependencies, DependencyKey, Desired, Invalid, Login, Observed, Stage};
 
 /// The desired state of a Cache whose members run `running`.
 fn edited(running: &Value, spec: &Value) -> Result<Desired<Caches>, Vec<Invalid>> {
@@ -64,4 +65,29 @@ fn independent_shards_keep_their_shared_address_until_sharding_is_stated() {
     assert!(edited(&running, &json!({ "shards": 4 })).is_err());
     let stated = edited(&running, &json!({ "shards": 4, "sharding": "Client" }));
     assert!(!has_client_service(&stated.unwrap()));
+}
+
+#[test]
+fn adding_an_acl_keeps_the_login_of_auth_in_the_binding() {
+    let mut dependencies = Dependencies::default();
+    for (name, key, text) in [
+        ("a-che-tls", "ca.crt", "CA"),
+        ("auth", "password", "sesame"),
+        ("users", "users.acl", "user shop on >other ~* +@all"),
+    ] {
+        let secret = json!({ "data": { key: ByteString(text.into()) } });
+        dependencies
+            .0
+            .insert(DependencyKey::secret(name), Some(secret));
+    }
+    let entries = |spec: &Value| {
+        let desired = desired::<Caches>(spec.clone());
+        let binding = desired.binding(Login::default(), &mut dependencies.reader());
+        binding.unwrap().entries
+    };
+    let mut spec = json!({ "auth": { "secretName": "auth" } });
+    let before = entries(&spec);
+    assert_eq!(before["password"], "sesame");
+    spec["acl"] = json!({ "secretName": "users" });
+    assert_eq!(entries(&spec), before);
 }
