@@ -18,6 +18,8 @@ use crate::Micros;
 use crate::codec::{Malformed, Reader};
 
 const FILE: &str = "counters";
+/// Release 0.6.0 must not load these counters after a rollback, because it would add them to the copy that a peer hands over.
+const GOSSIP_FILE: &str = "gossip-counters";
 const TEMP_FILE: &str = "counters.tmp";
 const KEYS_FILE: &str = "counter-keys";
 const KEYS_TEMP_FILE: &str = "counter-keys.tmp";
@@ -25,7 +27,10 @@ const HEADER: [u8; 12] = *b"QUORATEC\0\0\0\x01";
 
 /// The checkpoint file on a disk.
 #[derive(Clone)]
-pub struct Checkpoint(Disk);
+pub struct Checkpoint {
+    disk: Disk,
+    name: &'static str,
+}
 
 fn checksum(chunk: &[u8]) -> u64 {
     let mut hasher = SipHasher13::new();
@@ -33,18 +38,20 @@ fn checksum(chunk: &[u8]) -> u64 {
     hasher.finish()
 }
 
-fn damaged(_: Malformed) -> io::Error {
-    io::Error::new(
-        io::ErrorKind::InvalidData,
-        format!("the file `{FILE}` is damaged"),
-    )
-}
-
 impl Checkpoint {
     /// Uses the checkpoint file on `disk`.
     #[must_use]
     pub fn new(disk: Disk) -> Self {
-        Self(disk)
+        Self { disk, name: FILE }
+    }
+
+    /// The file beside this one for [`crate::Counters::gossip_snapshot`]. The two must not be written at the same time.
+    #[must_use]
+    pub fn for_gossip(&self) -> Self {
+        Self {
+            name: GOSSIP_FILE,
+            ..self.clone()
+        }
     }
 
     /// Atomically replaces the file with these chunks, each with its snapshot time. Blocks.
@@ -52,9 +59,9 @@ impl Checkpoint {
     /// # Errors
     /// The disk fails. The previous checkpoint stays intact.
     pub fn write(&self, chunks: impl Iterator<Item = (Micros, Vec<u8>)>) -> io::Result<()> {
-        let (path, next) = (Path::new(FILE), Path::new(TEMP_FILE));
-        self.0.remove(next)?;
-        let mut file = self.0.create(next)?;
+        let (path, next) = (Path::new(self.name), Path::new(TEMP_FILE));
+        self.disk.remove(next)?;
+        let mut file = self.disk.create(next)?;
         file.write_at(0, &HEADER)?;
         let mut end = HEADER.len() as u64;
         for (taken_at, counters) in chunks.filter(|(_, counters)| !counters.is_empty()) {
@@ -65,13 +72,13 @@ impl Checkpoint {
             end += chunk.len() as u64;
         }
         if end == HEADER.len() as u64 {
-            self.0.remove(next)?;
-            self.0.remove(path)?;
+            self.disk.remove(next)?;
+            self.disk.remove(path)?;
         } else {
             file.sync()?;
-            self.0.rename(next, path)?;
+            self.disk.rename(next, path)?;
         }
-        self.0.sync_dir(Path::new(""))
+        self.disk.sync_dir(Path::new(""))
     }
 
     /// Atomically replaces the second file, in which a standalone member keeps what its counters' keys derive from. Blocks.
@@ -80,12 +87,12 @@ impl Checkpoint {
     /// The disk fails. The previous file stays intact.
     pub fn write_key_inputs(&self, content: &[u8]) -> io::Result<()> {
         let next = Path::new(KEYS_TEMP_FILE);
-        self.0.remove(next)?;
-        let mut file = self.0.create(next)?;
+        self.disk.remove(next)?;
+        let mut file = self.disk.create(next)?;
         file.write_at(0, content)?;
         file.sync()?;
-        self.0.rename(next, Path::new(KEYS_FILE))?;
-        self.0.sync_dir(Path::new(""))
+        self.disk.rename(next, Path::new(KEYS_FILE))?;
+        self.disk.sync_dir(Path::new(""))
     }
 
     /// The content from [`Self::write_key_inputs`], if there is any. Blocks.
@@ -93,7 +100,7 @@ impl Checkpoint {
     /// # Errors
     /// The disk fails.
     pub fn read_key_inputs(&self) -> io::Result<Option<Vec<u8>>> {
-        match self.0.open(Path::new(KEYS_FILE)) {
+        match self.disk.open(Path::new(KEYS_FILE)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error),
             Ok(file) => file.read_vec(0, file.len()? as usize).map(Some),
@@ -108,7 +115,11 @@ impl Checkpoint {
         &self,
         mut take: impl FnMut(Micros, &[u8]) -> Result<(), Malformed>,
     ) -> io::Result<bool> {
-        let file = match self.0.open(Path::new(FILE)) {
+        let damaged = |_: Malformed| {
+            let message = format!("the file `{}` is damaged", self.name);
+            io::Error::new(io::ErrorKind::InvalidData, message)
+        };
+        let file = match self.disk.open(Path::new(self.name)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
             file => file?,
         };

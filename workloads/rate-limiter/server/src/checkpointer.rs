@@ -74,7 +74,8 @@ impl Checkpointer {
     fn write(&self) -> io::Result<()> {
         let mut written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(rules) = &self.rules else {
-            return self.file.write(self.store.snapshots());
+            self.file.write(self.store.snapshots())?;
+            return self.file.for_gossip().write(self.store.gossip_snapshots());
         };
         let inputs = rules.key_inputs();
         if written.as_ref() != Some(&inputs) {
@@ -84,11 +85,14 @@ impl Checkpointer {
         self.file.write(self.store.standalone_snapshots())
     }
 
-    /// Restores the checkpoint from before a restart. Returns whether there was one. Blocks.
+    /// Restores the checkpoint from before a restart. Returns whether it has counters that belong to an owner. Blocks.
     pub fn restore(&self) -> bool {
-        let read = self
-            .file
-            .read(|taken_at, counters| self.store.restore(counters, taken_at));
+        self.restore_file(&self.file.for_gossip());
+        self.restore_file(&self.file)
+    }
+
+    fn restore_file(&self, file: &Checkpoint) -> bool {
+        let read = file.read(|taken_at, counters| self.store.restore(counters, taken_at));
         read.unwrap_or_else(|error| {
             Operation::Checkpoint.count_error();
             tracing::warn!(%error, "cannot restore the checkpoint: the counters that were not read start from zero");
@@ -118,8 +122,14 @@ mod tests {
         let metrics = Metrics::new(&Registry::new()).unwrap();
         let rules = Arc::new(RuleStore::with_key_inputs(set, inputs, metrics));
         let store = Arc::new(CounterStore::new(1000));
-        let checkpointer = Checkpointer::standalone(file, Arc::clone(&store), Arc::clone(&rules));
+        let checkpointer = Checkpointer::standalone(file, store, Arc::clone(&rules));
+        serve(&checkpointer, &rules, requests)
+    }
+
+    /// Restores the checkpoint, decides requests, and writes the next one. Returns how many were allowed.
+    fn serve(checkpointer: &Checkpointer, rules: &RuleStore, requests: usize) -> usize {
         checkpointer.restore();
+        let store = &checkpointer.store;
         let mut ops = Vec::new();
         let descriptor = Descriptor {
             domain: "",
@@ -133,6 +143,22 @@ mod tests {
         let allowed = decisions.filter(|it| it.is_allowed).count();
         checkpointer.write().unwrap();
         allowed
+    }
+
+    #[test]
+    fn a_member_of_a_cluster_keeps_its_long_gossip_windows_over_restarts() {
+        let set = r#"{"version": 1, "rules": [
+            {"name": "a", "limit": 5, "unit": "Day", "sharing": "Gossip"}
+        ]}"#;
+        let metrics = Metrics::new(&Registry::new()).unwrap();
+        let rules = RuleStore::new(RuleSet::read(set).unwrap(), (1, 2), metrics);
+        let disk: Disk = Arc::new(MemFs::default());
+        let allowed = [3, 9, 9].map(|requests| {
+            let file = Checkpoint::new(Arc::clone(&disk));
+            let checkpointer = Checkpointer::new(file, Arc::new(CounterStore::new(1000)));
+            serve(&checkpointer, &rules, requests)
+        });
+        assert_eq!(allowed, [3, 2, 0]);
     }
 
     #[test]

@@ -160,6 +160,11 @@ impl CounterStore {
         self.encode(Counters::snapshot)
     }
 
+    /// The same for [`Counters::gossip_snapshot`].
+    pub fn gossip_snapshots(&self) -> impl Iterator<Item = (Micros, Vec<u8>)> {
+        self.encode(Counters::gossip_snapshot)
+    }
+
     /// The same for [`Counters::standalone_snapshot`].
     pub fn standalone_snapshots(&self) -> impl Iterator<Item = (Micros, Vec<u8>)> {
         self.encode(Counters::standalone_snapshot)

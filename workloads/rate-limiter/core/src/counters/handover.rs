@@ -10,7 +10,7 @@ use super::{Counters, Entry, Usage};
 use crate::Micros;
 use crate::codec::{Malformed, Reader, put_quota};
 use crate::planted::planted;
-use crate::ring::{RingChange, is_gossip_key, is_replicated_key};
+use crate::ring::{RingChange, is_gossip_key, is_long_window_key, is_replicated_key};
 use crate::state::State;
 
 /// A chunk is closed once it exceeds this size.
@@ -196,6 +196,13 @@ impl Counters {
         self.encode(indexes, now, |entry| is_replicated_key(entry.key))
     }
 
+    /// Like [`Self::snapshot`], for the gossip counters with long windows.
+    pub fn gossip_snapshot(&mut self, indexes: Range<usize>, now: Micros) -> Vec<u8> {
+        self.encode(indexes, now, |entry| {
+            is_gossip_key(entry.key) && is_long_window_key(entry.key)
+        })
+    }
+
     /// Like [`Self::snapshot`], with every other counter that lasts for over a minute. Restoring those is not idempotent, so it
     /// is for a member that has the only copy.
     pub fn standalone_snapshot(&mut self, indexes: Range<usize>, now: Micros) -> Vec<u8> {
@@ -260,11 +267,12 @@ impl Counters {
                 if entry.expires_at <= now {
                     entry.state.release(&mut self.sliding_log_capacity);
                 }
-                let mut is_replicated = is_replicated_key(key);
+                // A gossip counter from the checkpoint is an older copy of the one that a peer hands over.
+                let mut is_copy = is_long_window_key(key);
                 if planted!(ReplicasAddUp) {
-                    is_replicated = false;
+                    is_copy = false;
                 }
-                if is_replicated {
+                if is_copy {
                     entry
                         .state
                         .merge(state, fresh_at, now, &mut self.sliding_log_capacity);
@@ -417,6 +425,24 @@ mod tests {
             let mut late = Counters::new(9);
             late.restore(&kept, NOW, NOW + 50 * HOUR).unwrap();
             assert!(late.is_empty() && late.sliding_log_capacity.is_empty());
+        }
+    }
+
+    #[test]
+    fn a_restored_gossip_counter_is_not_added_to_the_copy_of_a_peer() {
+        for algorithm in crate::codec::ALGORITHMS {
+            let ops = |cost| {
+                let op = op(algorithm, 10, 86_400, cost);
+                [CounterOp { key: 3, ..op }]
+            };
+            let (mut peer, mut restarted) = (Counters::new(9), Counters::new(9));
+            for cost in [3, 4] {
+                peer.decide(&ops(cost), DecisionMode::Decide, NOW);
+                let copy = peer.gossip_snapshot(0..9, NOW);
+                restarted.take_over(&copy, NOW).unwrap();
+            }
+            let decide = |it: &mut Counters| it.decide(&ops(1), DecisionMode::Explain, NOW);
+            assert_eq!(decide(&mut restarted), decide(&mut peer), "{algorithm:?}");
         }
     }
 

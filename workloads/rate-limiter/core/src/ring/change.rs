@@ -15,6 +15,12 @@ pub fn is_replicated_key(key: u128) -> bool {
     key & 3 == 2
 }
 
+/// Whether the counter has a window over an hour, with or without gossip. Its copies are merged, not added up.
+#[must_use]
+pub fn is_long_window_key(key: u128) -> bool {
+    key & 2 == 2
+}
+
 /// A change of the member list, from one member's point of view.
 #[derive(Clone, Debug)]
 pub struct RingChange {

@@ -43,7 +43,7 @@ use siphasher::sip128::Hasher128;
 pub use crate::codec::Malformed;
 use crate::overrides::Change;
 pub use backup_sync::BackupSync;
-pub use change::{RingChange, is_gossip_key, is_replicated_key};
+pub use change::{RingChange, is_gossip_key, is_long_window_key, is_replicated_key};
 pub use forward::{FORWARD_TIMEOUT, ForwardedRequest, ForwardedResponse, is_voter};
 pub use handover::Handover;
 pub use loss_tracker::{HANDOVER_CONNECT_TIMEOUT, HandoverComplete, LossTracker};
