@@ -14,8 +14,8 @@ use super::commands::{DataType, GENERIC, choose, expand};
 use crate::counters::Counters;
 use crate::trace::fingerprint;
 
-/// Runs its arguments as a command, and then exceeds the memory limit of scripts.
-const ABORTED_SCRIPT: &str = "redis.pcall(unpack(ARGV)) local s = 'x' while s do s = s .. s end";
+/// Runs its arguments as a command, and is then aborted as after a failed allocation. Really filling the free memory would be slow.
+const ABORTED_SCRIPT: &str = "redis.pcall(unpack(ARGV)) error('not enough memory', 0)";
 /// With more blocked clients, the oldest times out.
 const MAX_BLOCKED: usize = 4;
 

@@ -135,8 +135,8 @@ pub struct Interpreter {
 }
 
 impl Interpreter {
-    /// Starts Lua with a heap of at most `max_bytes`. `seed` seeds `math.random`, and scripts see `version` as
-    /// `redis.REDIS_VERSION`.
+    /// Starts Lua with a heap of at most `max_bytes`, unless [`Self::set_spare_bytes`] allows more. `seed` seeds
+    /// `math.random`, and scripts see `version` as `redis.REDIS_VERSION`.
     pub fn new(
         max_bytes: usize,
         stopwatch: Stopwatch,
@@ -146,6 +146,8 @@ impl Interpreter {
         let limits = Rc::new(Limits {
             stopwatch,
             max_bytes,
+            spare_bytes: Cell::new(0),
+            reply_start: Cell::new(0),
             deadline: Cell::new(Duration::MAX),
             aborted: Cell::new(None),
         });
@@ -168,6 +170,16 @@ impl Interpreter {
     /// The size of the heap.
     pub fn bytes(&self) -> usize {
         self.sandbox.lua.used_memory()
+    }
+
+    /// Lets the heap grow by this much beyond its size or its limit, whichever is larger. One buffer beside it may exceed the limit
+    /// by as much. The host may change this during a script, and it ends with the script.
+    pub fn set_spare_bytes(&self, bytes: usize) {
+        self.limits.spare_bytes.set(bytes);
+        self.sandbox
+            .lua
+            .set_memory_limit(self.bytes().max(self.limits.max_bytes) + bytes)
+            .expect("mlua owns the allocator");
     }
 
     /// The number of cached scripts.
@@ -251,7 +263,15 @@ impl Interpreter {
 
     /// Lua 5.1 does not collect when an allocation fails, so one script's garbage would count against the next.
     fn collect_if_grown(&self) {
-        if self.bytes() > self.live_bytes.get() + self.limits.max_bytes / 8 {
+        let slack = self.limits.max_bytes / 8;
+        let mut before = self.bytes();
+        if before <= self.live_bytes.get() + slack {
+            return;
+        }
+        self.collect();
+        // A collection only halves the string table and the concatenation buffer.
+        while self.bytes() > self.empty_bytes + slack && before > self.bytes() + slack {
+            before = self.bytes();
             self.collect();
         }
     }
@@ -268,6 +288,7 @@ impl Interpreter {
     ) -> Result<(), Abort> {
         self.limits.deadline.set(deadline);
         self.limits.aborted.set(None);
+        self.limits.reply_start.set(reply.out.len());
         let buffers = &mut *self.buffers.borrow_mut();
         let is_function = script.source.is_none();
         let invocation = Invocation {
@@ -305,6 +326,7 @@ impl Interpreter {
             *buffers = Default::default();
         }
         self.collect_if_grown();
+        self.set_spare_bytes(0);
         self.limits.aborted.get().map_or(Ok(()), Err)
     }
 }

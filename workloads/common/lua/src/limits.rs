@@ -16,9 +16,26 @@ pub enum Abort {
         "ERR Script exceeded the execution time limit (lua-time-limit). Its writes were undone."
     )]
     Time,
-    /// The heap, a reply or the writes are too large.
-    #[error("OOM Script exceeded its memory limit. Its writes were undone.")]
+    /// The heap, or a buffer beside it, is too large.
+    #[error(
+        "OOM Script exceeded the memory limit of its heap and buffers, which grows with the free memory. Raise memory, or handle less data at once. Its writes were undone."
+    )]
     Memory,
+    /// The script's reply, or that of one of its commands, is too large.
+    #[error(
+        "OOM Script exceeded the memory limit of a reply (limits.maxOutputBytes, and a quarter of 'maxmemory'). Raise them, or handle less data at once. Its writes were undone."
+    )]
+    Reply,
+    /// The writes are too large.
+    #[error(
+        "OOM Script exceeded the memory limit of its writes (the free memory must also hold their copies for replicas and the log, each of at most 256 MiB). Raise memory, or write less at once. Its writes were undone."
+    )]
+    Writes,
+    /// The published messages are too large.
+    #[error(
+        "OOM Script exceeded the memory limit of its messages (a sixteenth of 'maxmemory', at most 64 MiB). Publish less at once. Its writes were undone."
+    )]
+    Messages,
     /// Some member could not apply one of its writes.
     #[error(
         "TRYAGAIN This script needs a higher feature level, which starts once all members are upgraded and ready"
@@ -29,7 +46,12 @@ pub enum Abort {
 #[derive(Debug)]
 pub(super) struct Limits {
     pub stopwatch: Stopwatch,
+    /// The size that the heap, and each buffer beside it, may always reach.
     pub max_bytes: usize,
+    /// See [`crate::Interpreter::set_spare_bytes`].
+    pub spare_bytes: Cell<usize>,
+    /// The offset of the script's reply in its buffer.
+    pub reply_start: Cell<usize>,
     pub deadline: Cell<Duration>,
     /// Once set, it stays until the next script, so that `pcall` cannot continue this one.
     pub aborted: Cell<Option<Abort>>,
@@ -55,9 +77,13 @@ impl Limits {
         self.status().map_err(|why| self.abort(why))
     }
 
+    pub fn max_buffer_bytes(&self) -> usize {
+        self.max_bytes + self.spare_bytes.get()
+    }
+
     /// Checks the size of a buffer outside the Lua heap.
     pub fn check_size(&self, bytes: usize) -> Result<()> {
-        if bytes > self.max_bytes {
+        if bytes > self.max_buffer_bytes() {
             Err(self.abort(Abort::Memory))
         } else {
             Ok(())

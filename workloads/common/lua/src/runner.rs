@@ -19,6 +19,8 @@ use super::{Host, stack};
 
 /// A longer `KEYS` or `ARGV` table is not reused.
 const MAX_SPARE_LENGTH: usize = 16;
+/// A larger buffer of a command's reply is freed at once, because the host counts that memory as free.
+const MAX_SPARE_REPLY_BYTES: usize = 1 << 20;
 
 /// One run of a script.
 pub(super) struct Invocation<'a, 'r> {
@@ -261,7 +263,11 @@ unsafe fn dispatch(state: *mut lua_State, respond: Respond) -> bool {
             raise(state, "aborted");
         }
         stack::push_reply(state, &mut &out[..]);
-        out[0] == b'-'
+        let is_error = out[0] == b'-';
+        if out.capacity() > MAX_SPARE_REPLY_BYTES {
+            *out = Vec::new();
+        }
+        is_error
     }
 }
 

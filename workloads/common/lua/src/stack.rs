@@ -121,7 +121,15 @@ pub(super) unsafe fn pop_reply(
     // SAFETY: The value is on top of the stack, and is read as its own type.
     unsafe {
         let top = ffi::lua_gettop(state);
-        match ffi::lua_type(state, top) {
+        let kind = ffi::lua_type(state, top);
+        let mut bytes = reply.out.len() - limits.reply_start.get();
+        if kind == ffi::LUA_TSTRING {
+            bytes += string(state, top).len();
+        }
+        if bytes > limits.max_buffer_bytes() {
+            return Err(Abort::Memory);
+        }
+        match kind {
             ffi::LUA_TSTRING => reply.bulk(string(state, top)),
             ffi::LUA_TNUMBER => reply.integer(ffi::lua_tonumber(state, top) as i64),
             ffi::LUA_TBOOLEAN if ffi::lua_toboolean(state, top) != 0 => reply.integer(1),
@@ -132,7 +140,7 @@ pub(super) unsafe fn pop_reply(
         ffi::lua_settop(state, top - 1);
     }
     if reply.omitted() > 0 {
-        Err(Abort::Memory)
+        Err(Abort::Reply)
     } else {
         Ok(())
     }

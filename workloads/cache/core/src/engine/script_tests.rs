@@ -3,8 +3,9 @@
 use std::cell::Cell;
 use std::time::Duration;
 
+use super::collection_tests::replicate;
 use super::tests::Client;
-use crate::Settings;
+use crate::{Eviction, Settings};
 
 /// Advances by a millisecond with each reading, so that the time limit is a number of checks.
 pub fn stopwatch() -> Duration {
@@ -23,10 +24,7 @@ fn a_script_past_a_limit_is_aborted_and_undone() {
         memory: 16 << 20,
         ..Settings::default()
     });
-    client.check(&[
-        ("config set lua-time-limit 400", "+OK"),
-        ("set kept old", "+OK"),
-    ]);
+    client.check(&[("set kept old", "+OK")]);
     for (limit, body) in [
         ("time", "while true do end"),
         (
@@ -47,7 +45,7 @@ fn a_script_past_a_limit_is_aborted_and_undone() {
         ),
         (
             "memory",
-            "pcall(cjson.decode, '[' .. ('{},'):rep(5e4) .. '1]')",
+            "pcall(cjson.decode, '[' .. ('{},'):rep(3e5) .. '1]')",
         ),
         ("memory", "pcall(string.rep, 'x', 1e9)"),
         (
@@ -56,13 +54,15 @@ fn a_script_past_a_limit_is_aborted_and_undone() {
         ),
         (
             "memory",
-            "local s = ('x'):rep(1e5) pcall(cjson.encode, {s, s, s, s, s, s, s, s, s, s, s})",
+            "local s = ('x'):rep(1e6) pcall(cjson.encode, {s, s, s, s, s, s, s, s, s, s, s})",
         ),
         (
             "memory",
             "for i = 1, 100 do redis.pcall('setrange', i, 1e6, 'x') end",
         ),
     ] {
+        let checks = if limit == "time" { 400 } else { 10_000 };
+        client.check(&[(&format!("config set lua-time-limit {checks}"), "+OK")]);
         let reply = eval(
             &mut client,
             &format!("redis.call('set', 'kept', 'new') {body}"),
@@ -191,7 +191,7 @@ fn endless_recursion_and_oversized_values_fail_only_their_script() {
         memory: 16 << 20,
         ..Settings::default()
     });
-    client.request("setrange large 1000000 x");
+    client.request("setrange large 4300000 x");
     for script in [
         "local function f() return 1 + f() end f()",
         "local function f() table.sort({1, 2}, f) end f()",
@@ -203,7 +203,7 @@ fn endless_recursion_and_oversized_values_fail_only_their_script() {
     }
     assert!(
         client
-            .send(["eval", "return 1", "0", &"x".repeat(2 << 20)])
+            .send(["eval", "return 1", "0", &"x".repeat(4 << 20)])
             .1
             .starts_with(b"-OOM")
     );
@@ -239,5 +239,67 @@ fn each_script_of_a_transaction_has_its_own_time_limit() {
         client.request("multi");
         (0..scripts).for_each(|_| drop(eval(&mut client, "redis.call('incr', 'a')")));
         assert_eq!(client.request("exec").contains("time limit"), is_aborted);
+    }
+}
+
+/// Moves all due jobs to the queue, with the commands that Laravel runs before each pop.
+const MIGRATE_JOBS: &str = "local jobs = redis.call('zrangebyscore', 'delayed', '-inf', 1)
+    redis.call('zremrangebyrank', 'delayed', 0, #jobs - 1)
+    for first = 1, #jobs, 100 do
+        local last = math.min(first + 99, #jobs)
+        redis.call('rpush', 'queue', unpack(jobs, first, last))
+        for _ = first, last do redis.call('rpush', 'notify', 1) end
+    end
+    return jobs";
+
+/// A primary with a log and its replica, with `thousands` of due jobs of 210 bytes.
+fn with_due_jobs(memory: u64, thousands: usize) -> [Client; 2] {
+    let [mut primary, mut replica] = [(); 2].map(|()| {
+        let mut client = Client::new(Settings {
+            memory,
+            journal: true,
+            eviction: Eviction::Disabled,
+            ..Settings::default()
+        });
+        client.engine.raise_feature_level(5);
+        client.engine.set_write_copies(3);
+        client
+    });
+    replica.engine.set_replica(true);
+    for batch in 0..thousands {
+        let jobs = (0..1000).map(|job| format!(" 1 {}", format!("{batch:04}{job:03}").repeat(30)));
+        primary.check(&[(&format!("zadd delayed{}", String::from_iter(jobs)), ":1000")]);
+        replicate(&mut primary, &mut replica);
+    }
+    [primary, replica]
+}
+
+#[test]
+fn a_script_whose_data_fits_in_the_free_memory_finishes() {
+    let [mut primary, mut replica] = with_due_jobs(256 << 20, 100);
+    let reply = eval(&mut primary, MIGRATE_JOBS);
+    assert!(reply.starts_with("*100000\r\n"), "{reply:.300}");
+    replicate(&mut primary, &mut replica);
+    for member in [&mut primary, &mut replica] {
+        member.check(&[("llen queue", ":100000"), ("exists delayed", ":0")]);
+    }
+    assert!(primary.engine.scripting.bytes() < 4 << 20);
+}
+
+#[test]
+fn a_script_that_does_not_fit_is_undone_and_its_error_names_the_limit() {
+    let [mut primary, _] = with_due_jobs(64 << 20, 25);
+    for (external, copies, output, limit) in [
+        (0, 3, 1 << 20, "limits.maxOutputBytes"),
+        (0, 20, usize::MAX, "of its writes"),
+        (56 << 20, 3, usize::MAX, "of its heap"),
+    ] {
+        primary.engine.set_external_bytes(external);
+        primary.engine.set_write_copies(copies);
+        primary.engine.set_size_limits(1 << 20, output);
+        let reply = eval(&mut primary, MIGRATE_JOBS);
+        assert!(reply.contains(limit), "{limit}: {reply:.300}");
+        assert!(primary.engine.journal().bytes().is_empty());
+        primary.check(&[("zcard delayed", ":25000"), ("dbsize", ":1")]);
     }
 }

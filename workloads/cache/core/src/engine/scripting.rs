@@ -14,10 +14,13 @@ use crate::keyspace::WriteError;
 use crate::push::Push;
 use crate::{Session, Settings, slot};
 
-/// The Lua heap may take 1/N of the memory.
+/// The Lua heap may take 1/N of the memory even in a full cache. Beyond that it needs free memory.
 const HEAP_DIVISOR: u64 = 16;
-/// One Lua instruction can copy half of the heap, so a larger one would let a script overrun its time limit by seconds.
+/// The most that this share can be.
 const MAX_HEAP_BYTES: u64 = 64 << 20;
+/// The most free memory that the heap may take between two commands. One Lua instruction can copy half of it, so more would let a
+/// script overrun its time limit by many seconds.
+const MAX_SPARE_BYTES: usize = 256 << 20;
 /// The limit for all scripts of a transaction together. It is well below the time after which a member counts as hung.
 const MAX_REQUEST_TIME: Duration = Duration::from_secs(10);
 
@@ -136,16 +139,18 @@ impl Engine {
         let end = self
             .pending_reply
             .end
-            .min(out.len() + self.scripting.max_bytes);
+            .min(out.len() + self.keyspace.max_script_reply_bytes());
         let mut reply = Reply::new(out, session.version).with_limit(end);
         (self.is_nested, self.scripting.is_running) = (true, true);
         self.keyspace.begin_undo();
         let mut host = ScriptHost {
             engine: self,
+            interpreter: &interpreter,
             session,
             has_read: false,
             may_write: command.is_write() && !script.flags.no_writes,
         };
+        interpreter.set_spare_bytes(host.spare_bytes(0));
         let ran = interpreter.run(
             &script,
             (keys, args.from(3)),
@@ -223,12 +228,25 @@ fn is_keyslot(command: &Command, args: Args<'_>) -> bool {
 
 struct ScriptHost<'a> {
     engine: &'a mut Engine,
+    interpreter: &'a Interpreter,
     session: &'a mut Session,
     may_write: bool,
     has_read: bool,
 }
 
 impl ScriptHost<'_> {
+    /// The free memory that the heap has taken.
+    fn heap_excess(&self) -> usize {
+        let max_bytes = self.engine.scripting.max_bytes;
+        self.interpreter.bytes().saturating_sub(max_bytes)
+    }
+
+    /// The free memory for the heap, and again for one buffer, while the reply of a command takes `reply_bytes`.
+    fn spare_bytes(&self, reply_bytes: usize) -> usize {
+        let held = self.heap_excess() + reply_bytes;
+        (self.engine.keyspace.free_bytes_in_script(held) / 2).min(MAX_SPARE_BYTES)
+    }
+
     fn run(&mut self, args: Args<'_>, out: &mut Vec<u8>) -> Done {
         let name = args.get(0).ok_or_else(|| {
             CommandError::other("Please specify at least one argument for this redis lib call")
@@ -276,11 +294,10 @@ impl ScriptHost<'_> {
 impl Host for ScriptHost<'_> {
     fn call(&mut self, args: Args<'_>, version: Version, out: &mut Vec<u8>) -> Result<(), Abort> {
         let max_bytes = self.engine.scripting.max_bytes;
+        let max_reply = self.engine.keyspace.max_script_reply_bytes();
+        let end = max_reply.min(max_bytes + self.spare_bytes(0));
         self.session.version = version;
-        self.engine.pending_reply = PendingReply {
-            start: 0,
-            end: max_bytes,
-        };
+        self.engine.pending_reply = PendingReply { start: 0, end };
         match self.run(args, out) {
             Ok(()) => {}
             // Redis has no such limits, so no script expects to stop halfway at them.
@@ -289,21 +306,30 @@ impl Host for ScriptHost<'_> {
                 | WriteError::ResultTooLarge
                 | WriteError::NoRoomForResult
                 | WriteError::CollectionTooLarge,
-            ))) => return Err(Abort::Memory),
+            ))) => return Err(Abort::Writes),
             Err(Stop::Error(CommandError::Write(WriteError::FeatureLevel(_)))) => {
                 return Err(Abort::FeatureLevel);
             }
             Err(stop) => self.engine.reply_nested(stop, self.session, out, 0),
         }
-        let engine = &mut *self.engine;
-        engine.keyspace.release_transient();
-        match engine.pending_reply.is_abandoned()
-            || engine.keyspace.is_script_over_budget()
-            || engine.services.outbox.bytes() > max_bytes
-        {
-            true => Err(Abort::Memory),
-            false => Ok(()),
+        self.engine.keyspace.release_transient();
+        if self.engine.pending_reply.is_abandoned() {
+            return Err(if end == max_reply {
+                Abort::Reply
+            } else {
+                Abort::Memory
+            });
         }
+        let heap_excess = self.heap_excess();
+        if self.engine.keyspace.is_script_over_budget(heap_excess) {
+            return Err(Abort::Writes);
+        }
+        if self.engine.services.outbox.bytes() > max_bytes {
+            return Err(Abort::Messages);
+        }
+        self.interpreter
+            .set_spare_bytes(self.spare_bytes(out.len()));
+        Ok(())
     }
 
     fn is_permitted(&self, args: Args<'_>) -> Option<bool> {

@@ -181,9 +181,32 @@ impl Keyspace {
             + self.budget.configured / SCRIPT_OVERSHOOT_DIVISOR
     }
 
-    /// Whether the running script has written more than memory can hold.
-    pub fn is_script_over_budget(&mut self) -> bool {
-        while self.data_bytes() + self.undo.bytes() > self.undo.limit {
+    /// The peak memory of the data and the running script's writes, if the request's journal frame ends at this size.
+    fn script_bytes(&self, frame: usize) -> usize {
+        let mut temporary = self.undo.bytes();
+        if frame > self.budget.configured / FRAME_DIVISOR {
+            let frame = frame.saturating_sub(self.undo.written_before);
+            // The frame is copied only after the undo log has been freed.
+            temporary = (temporary + frame).max(self.budget.copies * frame);
+        }
+        self.data_bytes() + temporary
+    }
+
+    /// The memory that is free during a script which holds `held` bytes outside the keyspace.
+    pub fn free_bytes_in_script(&self, held: usize) -> usize {
+        let overshoot = self.budget.configured / SCRIPT_OVERSHOOT_DIVISOR;
+        let used = self.script_bytes(self.journal.written()) + held;
+        self.undo.limit.saturating_sub(used + overshoot)
+    }
+
+    /// The largest reply that a script may read or return.
+    pub fn max_script_reply_bytes(&self) -> usize {
+        self.budget.configured / REQUEST_DIVISOR
+    }
+
+    /// Whether the running script has written more than memory can hold beside its `held` bytes.
+    pub fn is_script_over_budget(&mut self, held: usize) -> bool {
+        while self.script_bytes(self.journal.written()) + held > self.undo.limit {
             if !self.free_garbage_step() {
                 return true;
             }
@@ -323,13 +346,18 @@ impl Keyspace {
     }
 
     /// Checks that the journal frame has room for `bytes` more. The next value is not counted, so a single value may exceed the
-    /// limit.
+    /// limit. So may a script, which its client cannot split, if the free memory holds all copies of the frame.
     pub fn check_frame_size(&self, bytes: impl FnOnce() -> usize) -> Result<(), WriteError> {
-        let max = self.budget.configured / FRAME_DIVISOR;
-        match self.journal.is_replicated() && self.journal.written() + bytes() > max {
-            true => Err(WriteError::FrameTooLarge),
-            false => Ok(()),
+        if !self.journal.is_replicated() {
+            return Ok(());
         }
+        let frame = self.journal.written() + bytes();
+        let fits = frame <= self.budget.configured / FRAME_DIVISOR
+            || self.undo.is_active
+                && self.has_level_3()
+                && frame <= MAX_RESULT_FRAME_BYTES
+                && self.script_bytes(frame) <= self.undo.limit;
+        fits.then_some(()).ok_or(WriteError::FrameTooLarge)
     }
 
     pub fn memory_usage(&self) -> MemoryUsage {

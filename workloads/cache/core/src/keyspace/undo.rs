@@ -10,8 +10,10 @@ use crate::memory::{Entry, Kind};
 #[derive(Debug)]
 pub(super) struct UndoLog {
     pub is_active: bool,
-    /// The most memory for the data and this log together.
+    /// The most memory for the data, this log and the script's other needs together.
     pub limit: usize,
+    /// What the request had written to the journal before the script. `limit` has left room for it.
+    pub written_before: usize,
     /// One frame per inverse change.
     log: Journal,
     /// The deleted collections, one for each `Put` of a collection in the log.
@@ -26,6 +28,7 @@ impl UndoLog {
         Self {
             is_active: false,
             limit: 0,
+            written_before: 0,
             log: Journal::new(true),
             collections: Vec::new(),
             collection_bytes: 0,
@@ -66,6 +69,7 @@ impl Keyspace {
         (self.undo.is_active, self.defers_eviction) = (true, true);
         self.undo.mark = self.journal.mark();
         self.undo.limit = self.script_limit();
+        self.undo.written_before = self.journal.written();
     }
 
     /// Keeps the writes since [`Self::begin_undo`].

@@ -86,7 +86,14 @@ fn run(interpreter: &Interpreter, executor: &mut Executor<'_>, call: &mut Call<'
         (None, Abort::Time) => {
             format!("ERR Script ran for more than {limit:?}. Its writes {writes}.").into()
         }
-        (None, _) => format!("OOM Script exceeded its memory limit. Its writes {writes}.").into(),
+        (None, abort) => {
+            let limit = match abort {
+                Abort::Reply => "a reply (8 MiB)",
+                Abort::Writes => "its writes (16 MiB)",
+                _ => "its heap (16 MiB)",
+            };
+            format!("OOM Script exceeded the memory limit of {limit}. Its writes {writes}.").into()
+        }
     })
 }
 
@@ -116,7 +123,7 @@ impl Host for ScriptHost<'_, '_> {
                 Err("ERR Write commands are not allowed from read-only scripts.".into())
             }
             Some(Ok(spec)) if spec.writes && self.executor.keyspace.is_full() => {
-                return Err(Abort::Memory);
+                return Err(Abort::Writes);
             }
             Some(Ok(spec))
                 if self.has_read
