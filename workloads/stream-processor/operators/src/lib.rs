@@ -10,6 +10,7 @@ mod deletion_time;
 pub mod formats;
 mod json_writer;
 mod keyed;
+mod log_position;
 mod lookup_state;
 mod operator;
 mod reopening;

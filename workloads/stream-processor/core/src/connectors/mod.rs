@@ -68,6 +68,7 @@ pub struct Connectors {
     counters: ConnectorStatus,
     halt: Option<Halt>,
     may_truncate: bool,
+    may_send_log_positions: bool,
 }
 
 struct NodeEntry {
@@ -144,6 +145,7 @@ impl Connectors {
             counters: ConnectorStatus::default(),
             halt: None,
             may_truncate: false,
+            may_send_log_positions: false,
         }
     }
 
@@ -225,6 +227,7 @@ impl Connectors {
     fn new_batch(&self, room: usize, now: i64) -> ReadBatch {
         ReadBatch {
             may_truncate: self.may_truncate,
+            may_send_log_positions: self.may_send_log_positions,
             ..ReadBatch::new(room, self.dead_letter_target.is_some(), now)
         }
     }
@@ -234,6 +237,11 @@ impl Connectors {
         if !std::mem::replace(&mut self.may_truncate, true) {
             self.halt.take_if(|halt| halt.allows_checkpoints());
         }
+    }
+
+    /// Lets sources append the log position of a Debezium event to its rows from now on.
+    pub fn enable_log_positions(&mut self) {
+        self.may_send_log_positions = true;
     }
 
     /// Writes late rows to the topic `JOB.late` from now on, unless there is a dead-letter topic.

@@ -37,7 +37,8 @@ use crate::group_set::{GroupSet, KEY_GROUPS};
 use crate::io::{Effect, NodeStatus, Now};
 use crate::message::{Body, Frame, Lateness, MergePosition, Watermark};
 use crate::metadata::{
-    Assignment, LATE_TOPIC_LEVEL, Lowering, Metadata, ORDERED_OUTPUT_LEVEL, TRUNCATE_LEVEL,
+    Assignment, LATE_TOPIC_LEVEL, LOG_POSITION_LEVEL, Lowering, Metadata, ORDERED_OUTPUT_LEVEL,
+    TRUNCATE_LEVEL,
 };
 use crate::planted::planted;
 use crate::state::overlay::Overlay;
@@ -219,6 +220,9 @@ impl Execution {
     fn apply_level(&mut self) {
         if self.assignment.level >= TRUNCATE_LEVEL {
             self.connectors.enable_truncates();
+        }
+        if self.assignment.level >= LOG_POSITION_LEVEL {
+            self.connectors.enable_log_positions();
         }
         if self.assignment.level >= LATE_TOPIC_LEVEL && !self.config.drops_late_rows {
             self.connectors.keep_late_rows();

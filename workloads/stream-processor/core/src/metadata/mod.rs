@@ -33,6 +33,8 @@ pub(crate) const EDIT_HISTORY_LEVEL: u32 = 2;
 pub(crate) const TRUNCATE_LEVEL: u32 = 3;
 /// The level from which workers exchange output for the topic of late rows.
 pub(crate) const LATE_TOPIC_LEVEL: u32 = 4;
+/// The level from which workers exchange and store the log positions of Debezium events.
+pub(crate) const LOG_POSITION_LEVEL: u32 = 4;
 
 /// Everything that the coordinator has decided.
 #[derive(Clone, PartialEq, Message)]

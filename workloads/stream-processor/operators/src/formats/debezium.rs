@@ -10,6 +10,7 @@ use super::connect_schema::{ConnectSchemas, ConnectType};
 use super::placeholders::{Column, Placeholders};
 use super::{Decoder, Encoder, FormatError, SchemaRequest, Schemas, check_null, unframe};
 use crate::change::{Change, ChangeKind};
+use crate::log_position::{LogEntry, LogPosition, fingerprint};
 
 /// PostgreSQL keeps a value of this size in its row, because a pointer to it would save nothing.
 const MAX_INLINE_BYTES: usize = 20;
@@ -36,6 +37,18 @@ fn with_fields(value: &Encoding, fields: Vec<Field>) -> Encoding {
 
 pub(crate) fn event_encoding(value: &Encoding) -> Encoding {
     with_fields(value, event_fields(&value.fields))
+}
+
+/// The fields of a [`LogPosition`]. They are read apart from the event, because other databases
+/// omit them or give them other types, which must not make the event undecodable.
+fn position_encoding(value: &Encoding) -> Encoding {
+    let fields = ["lsn", "ts_ms", "txId"].map(|name| Field::new(name, DataType::BigInt));
+    let source = Field::new("source", DataType::Row(fields.into()));
+    let mut encoding = with_fields(value, vec![source]);
+    if let Format::Json(options) = &mut encoding.format {
+        *options = Default::default();
+    }
+    encoding
 }
 
 /// Encodes the rows that [`event`] returns. Their Avro schema is nullable like Flink's, so that a
@@ -80,6 +93,10 @@ pub struct EventDecoder {
     origin_columns: Vec<usize>,
     /// The columns with all of `source`, and a decoder that reads it as a map.
     properties: Option<(Vec<usize>, Decoder)>,
+    position_decoder: Decoder,
+    sends_log_positions: bool,
+    /// That of the last event, if its changes need one.
+    position: Option<LogPosition>,
 }
 
 impl EventDecoder {
@@ -140,12 +157,21 @@ impl EventDecoder {
             schema_columns: None,
             avro_columns: None,
             properties: (!columns.is_empty()).then(|| (columns, Decoder::new(&origin, None))),
+            position_decoder: Decoder::new(&position_encoding(&table.value), default_registry),
+            sends_log_positions: false,
+            position: None,
             value: table.value.clone(),
             options,
             placeholders: Placeholders::new(table),
             envelope_columns,
             origin_columns,
         })
+    }
+
+    /// Appends PostgreSQL's log position to the changes from now on, if the table has a primary
+    /// key. Every worker must be able to read it.
+    pub fn enable_log_positions(&mut self) {
+        self.sends_log_positions = !self.options.primary_key.is_empty();
     }
 
     /// Appends the event's changes. `base` has the record's key and metadata. The result is that of
@@ -169,6 +195,7 @@ impl EventDecoder {
                 .as_int()
                 .map_or_else(|| value.clone(), Value::from_millis);
         }
+        let first = changes.len();
         let mut emit = |kind, row| changes.push(Change { kind, row });
         let key = &self.options.primary_key;
         let old = || self.check_complete("before", self.image("before", before, &base, key)?);
@@ -197,7 +224,32 @@ impl EventDecoder {
             "t" => emit(ChangeKind::Truncate, base.clone()),
             _ => return Err("the event's `op` is not c, r, u, d or t".to_owned().into()),
         }
+        if let Some(position) = self.position {
+            // An update of the key is a delete, and a new row for another key.
+            let adds_row = &**op == "c" || changes.len() - first > 1;
+            for change in &mut changes[first..] {
+                let has_old_row = change.kind == ChangeKind::Delete || !adds_row;
+                let before = has_old_row.then(|| fingerprint(fields_of(before).iter()));
+                change.set_log_entry(LogEntry { position, before });
+            }
+        }
         Ok(ignored)
+    }
+
+    /// `None` if the event is not from PostgreSQL.
+    fn read_position(&mut self, payload: &[u8], schemas: &Schemas) -> Option<LogPosition> {
+        let mut source = [Value::Null];
+        self.position_decoder
+            .decode(payload, &mut source, schemas)
+            .ok()?;
+        let [lsn, commit_ms, transaction] = fields_of(&source[0]) else {
+            return None;
+        };
+        Some(LogPosition {
+            lsn: lsn.as_int()?,
+            commit_ms: commit_ms.as_int()?,
+            transaction: transaction.as_int()?,
+        })
     }
 
     /// The columns in the schema of the event that was just decoded. `None` if it has no schema.
@@ -262,6 +314,13 @@ impl EventDecoder {
                 base[*column] = map[0].clone();
             }
         }
+        // A snapshot's row replaces whatever its key has, so it needs no position.
+        let is_logged = matches!(&event[2], Value::String(op) if matches!(&**op, "c" | "u" | "d"));
+        self.position = if self.sends_log_positions && is_logged {
+            self.read_position(payload, schemas)
+        } else {
+            None
+        };
         Ok(ignored)
     }
 

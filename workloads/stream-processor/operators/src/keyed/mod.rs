@@ -7,6 +7,7 @@ mod aggregate;
 mod deduplicate;
 mod function;
 mod join;
+mod key_rows;
 mod ordered;
 mod ranking;
 mod top_n;

@@ -3,15 +3,21 @@
 use quorate_stream_sql::{Node, Operation, Row, SourceConnector, Value, Widths};
 
 use super::KeyedOperator;
+use super::key_rows::KeyRows;
 use super::ranking::{Ranking, RankingConfig, TopChange};
 use crate::change::{Change, ChangeKind, Rejection};
-use crate::codec::{decode_row, decode_stored_row, encode_row, row_bytes};
+use crate::codec::{decode_row, row_bytes};
 use crate::formats::placeholders::Placeholders;
 use crate::store::{Result, Space, Store};
+
+/// Limit on the rows that share a deferrable key. Each event of the key rewrites all of them.
+const MAX_ROWS_PER_KEY: usize = 100;
 
 /// Keeps the current row of each key, to retract it when the next one arrives.
 pub(super) struct Normalize {
     columns: usize,
+    /// The columns that come from a record's value.
+    value_columns: Vec<usize>,
     placeholders: Placeholders,
 }
 
@@ -20,12 +26,17 @@ impl Normalize {
         let Operation::Source(source) = &input.operation else {
             unreachable!("a projection or filter before the stored rows would see placeholders")
         };
+        let (value_columns, placeholders) = match &source.connector {
+            SourceConnector::Kafka(kafka) => (
+                kafka.table.value.columns.clone(),
+                Placeholders::new(&kafka.table),
+            ),
+            SourceConnector::Datagen(_) => (Vec::new(), Placeholders::default()),
+        };
         Self {
             columns: input.columns.len(),
-            placeholders: match &source.connector {
-                SourceConnector::Kafka(kafka) => Placeholders::new(&kafka.table),
-                SourceConnector::Datagen(_) => Placeholders::default(),
-            },
+            value_columns,
+            placeholders,
         }
     }
 
@@ -42,17 +53,14 @@ impl Normalize {
         ))
     }
 
-    /// A column that an edit has appended is null in the earlier rows.
-    fn stored(&self, key: &[u8], store: &mut Store<'_>) -> Result<Option<Row>> {
-        let mut row = decode_stored_row(store.record(0, key)?)?;
-        if let Some(row) = &mut row {
-            row.resize(self.columns, Value::Null);
+    fn stored(&self, key: &[u8], store: &mut Store<'_>) -> Result<KeyRows> {
+        match store.record(0, key)? {
+            Some(record) => KeyRows::decode(&record, self.columns),
+            None => Ok(KeyRows::default()),
         }
-        Ok(row)
     }
 
-    fn delete(&self, key: &[u8], time: Option<i64>, store: &mut Store<'_>) -> Result {
-        let old = self.stored(key, store)?;
+    fn delete(key: &[u8], old: Option<Row>, time: Option<i64>, store: &mut Store<'_>) {
         store.delete(Space::Records, key);
         if let Some(row) = old {
             let mut retraction = Change {
@@ -64,15 +72,16 @@ impl Normalize {
             }
             store.output.changes.push(retraction);
         }
-        Ok(())
     }
 
     /// Deletes all rows of the key group. Later rows wait in the backlog while this pauses.
     fn truncate(&self, change: &Change, store: &mut Store<'_>) -> Result {
         let time = change.clone().take_deletion_time(self.columns);
         let mut cursor = store.take_cursor();
-        let delete = |store: &mut Store<'_>, key: &[u8], _: &[u8]| {
-            self.delete(key, time, store).map(|()| true)
+        let delete = |store: &mut Store<'_>, key: &[u8], _: &[u8]| -> Result<bool> {
+            let old = self.stored(key, store)?.into_newest();
+            Self::delete(key, old, time, store);
+            Ok(true)
         };
         if store.resume_each(Space::Records, (&[], &[]), &mut cursor.next, delete)? {
             return Ok(());
@@ -86,23 +95,41 @@ impl KeyedOperator for Normalize {
         if change.kind == ChangeKind::Truncate {
             return self.truncate(&change, store);
         }
-        if change.kind.is_retraction() {
-            return self.delete(key, change.take_deletion_time(self.columns), store);
+        let entry = change.take_log_entry(self.columns);
+        let deletion_time = change.take_deletion_time(self.columns);
+        let mut rows = self.stored(key, store)?;
+        if rows.must_skip(entry) {
+            return Ok(());
         }
-        let old = self.stored(key, store)?;
-        if let Some(error) = self.complete(&mut change.row, old.as_ref()) {
-            store
-                .output
-                .reject(0, change.row, Rejection::Incomplete(error));
+        let old = rows.newest().cloned();
+        let replaced = rows.take_replaced(entry, &self.value_columns);
+        if !change.kind.is_retraction() {
+            let rejection = if rows.count() >= MAX_ROWS_PER_KEY {
+                Some(Rejection::Failed(format!(
+                    "one transaction of the database gives more than {MAX_ROWS_PER_KEY} rows the \
+                     same key; declare a PRIMARY KEY that stays unique during a transaction"
+                )))
+            } else {
+                let error = self.complete(&mut change.row, replaced.as_ref());
+                error.map(Rejection::Incomplete)
+            };
+            if let Some(rejection) = rejection {
+                store.output.reject(0, change.row, rejection);
+                return Ok(());
+            }
+            rows.push(change.row);
+        }
+        if rows.count() == 0 {
+            Self::delete(key, old, deletion_time, store);
         } else {
-            store.put_record(0, key, |out| encode_row(&change.row, out));
-            store.emit_update(old, Some(change.row));
+            store.put_record(0, key, |out| rows.encode(out));
+            store.emit_update(old, rows.into_newest());
         }
         Ok(())
     }
 
     fn lookup(&self, key: &[u8], _: usize, store: &mut Store<'_>) -> Result<Vec<Row>> {
-        Ok(Vec::from_iter(self.stored(key, store)?))
+        Ok(Vec::from_iter(self.stored(key, store)?.into_newest()))
     }
 
     fn has_details(&self) -> bool {

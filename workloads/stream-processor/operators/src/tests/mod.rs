@@ -2,6 +2,7 @@
 
 mod codec;
 mod debezium;
+mod deferrable_keys;
 mod duckdb;
 mod generator;
 mod job;

@@ -15,6 +15,8 @@ pub(in crate::connectors) struct ReadBatch {
     pub has_dead_letters: bool,
     /// Whether all workers understand a truncate.
     pub may_truncate: bool,
+    /// Whether all workers understand the log position of a Debezium event.
+    pub may_send_log_positions: bool,
     pub now: i64,
     /// The encoded size of its Kafka records, and the timestamp of the last.
     pub bytes: usize,
@@ -29,6 +31,7 @@ impl ReadBatch {
             room,
             has_dead_letters,
             may_truncate: false,
+            may_send_log_positions: false,
             now,
             bytes: 0,
             timestamp: None,

@@ -62,6 +62,13 @@ impl RecordDecoder {
         }
     }
 
+    /// See [`EventDecoder::enable_log_positions`].
+    pub fn enable_log_positions(&mut self) {
+        if let Some(events) = &mut self.events {
+            events.enable_log_positions();
+        }
+    }
+
     /// The error for a decoded record whose event time is unusable.
     pub fn invalid_time(&self, error: String) -> DecodeError {
         DecodeError::of(&self.table.value.format, error.into())

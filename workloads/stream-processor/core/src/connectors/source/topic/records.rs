@@ -30,6 +30,9 @@ impl TopicReader {
     ) {
         let state = self.partitions.get_mut(&index).expect("it is assigned");
         let reader = self.consumer.partition_mut(index).expect("it is assigned");
+        if batch.may_send_log_positions {
+            self.decoder.enable_log_positions();
+        }
         let mut changes = Vec::new();
         let mut decode =
             |consumed: Consumed<'_>, state: &mut PartitionState, batch: &mut ReadBatch| {
