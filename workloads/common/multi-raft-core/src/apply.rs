@@ -1,5 +1,6 @@
-//! Applies committed Raft entries. All their changes (state machine keys, sessions, configuration, removed members and applied
-//! index) go into one atomic batch, so a crash keeps all of them or none.
+//! Applies committed Raft entries. All changes of an entry (state machine keys, sessions,
+//! configuration, removed members and applied index) go into one atomic batch, so a crash keeps all
+//! of them or none. Consecutive entries share a batch until it reaches [`MAX_BATCH_BYTES`].
 
 use std::collections::BTreeSet;
 
@@ -21,6 +22,10 @@ use crate::work::CreatedGroup;
 /// The term of a created group's initial position. Its entries all have later terms.
 pub(crate) const INITIAL_TERM: Term = 1;
 
+/// A batch ends with the entry that takes it beyond this size. Short entries can write much, and a
+/// member that catches up would otherwise hold the writes of thousands of them in memory.
+const MAX_BATCH_BYTES: usize = 4 << 20;
+
 /// The result of applying a batch of entries.
 pub(crate) struct Applied {
     pub index: Index,
@@ -30,7 +35,7 @@ pub(crate) struct Applied {
     pub notified: bool,
 }
 
-/// Applies `entries` in order and skips those already applied. Writes nothing on error.
+/// Applies `entries` in order and skips those already applied. An entry that fails writes nothing.
 pub(crate) fn apply(
     store: &dyn StateStore,
     machine: &dyn StateMachine,
@@ -53,6 +58,11 @@ pub(crate) fn apply(
                 entry.index, meta.applied.index
             );
             return Err(damaged(group, why));
+        }
+        // A created group must not become visible without the flush below.
+        if overlay.bytes() >= MAX_BATCH_BYTES && created.is_empty() {
+            let full = std::mem::replace(&mut overlay, Overlay::new(store));
+            write_batch(store, group, full, &meta)?;
         }
         let (index, term) = (entry.index, entry.term);
         if term != meta.applied.term {
@@ -80,14 +90,7 @@ pub(crate) fn apply(
         meta.applied.index = index;
         meta.applied.term = term;
     }
-    let mut batch = overlay.into_batch();
-    let meta_write = BatchWrite::Put(keys::key(group, Space::Meta, keys::META), meta.encode());
-    if planted!(AppliedIndexNotAtomic) {
-        store.write(batch)?;
-        batch = Batch::default();
-    }
-    batch.writes.push(meta_write);
-    store.write(batch)?;
+    write_batch(store, group, overlay, &meta)?;
     if !created.is_empty() {
         // The new group's log will start after its initial state, which a crash must not lose.
         store.flush()?;
@@ -99,6 +102,23 @@ pub(crate) fn apply(
         created,
         notified,
     })
+}
+
+/// Writes the buffered changes together with the applied index.
+fn write_batch(
+    store: &dyn StateStore,
+    group: GroupId,
+    overlay: Overlay<'_>,
+    meta: &Meta,
+) -> Result<(), StateError> {
+    let mut batch = overlay.into_batch();
+    let meta_write = BatchWrite::Put(keys::key(group, Space::Meta, keys::META), meta.encode());
+    if planted!(AppliedIndexNotAtomic) {
+        store.write(batch)?;
+        batch = Batch::default();
+    }
+    batch.writes.push(meta_write);
+    store.write(batch)
 }
 
 /// The members of `old` that are not in `new`.
@@ -248,5 +268,64 @@ impl EntryApplier<'_, '_> {
             });
         }
         Ok(Outcome::Response(response))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_store::MapStore;
+
+    use super::*;
+
+    const GROUP: GroupId = 1;
+
+    /// Writes half a batch for each command, and checks how far the store lags behind.
+    #[derive(Debug)]
+    struct LargeWrites(MapStore);
+
+    impl StateMachine for LargeWrites {
+        fn apply(&self, txn: &mut Txn<'_, '_>, index: u64, _: Bytes) -> Result<Bytes, StateError> {
+            let written = Meta::read(&self.0, GROUP)?.applied.index;
+            assert!(index - written <= 2, "entry {index} follows {written}");
+            txn.put(&index.to_be_bytes(), vec![0; MAX_BATCH_BYTES / 2].into());
+            Ok(Bytes::new())
+        }
+
+        fn required_level(&self, _: &Bytes) -> Result<u32, StateError> {
+            Ok(0)
+        }
+
+        fn needs_space(&self, _: &Bytes) -> bool {
+            true
+        }
+
+        fn restore_value(&self, _: &[u8], value: Bytes, _: u64) -> Result<Bytes, StateError> {
+            Ok(value)
+        }
+
+        fn finish_restore(&self, _: &mut Txn<'_, '_>, _: u64) -> Result<(), StateError> {
+            Ok(())
+        }
+    }
+
+    #[test]
+    fn entries_that_write_much_go_into_several_batches() {
+        let machine = LargeWrites(MapStore::default());
+        let write = crate::Write {
+            session: None,
+            command: Bytes::from_static(b"c"),
+        };
+        let command = Command {
+            leader_time_ms: 0,
+            body: Body::write(write, 0),
+        }
+        .encode();
+        let entries = (1..=7).map(|index| Entry {
+            index,
+            term: 1,
+            payload: Payload::Command(command.clone()),
+        });
+        let applied = apply(&machine.0, &machine, 1, GROUP, entries.collect()).expect("it applies");
+        assert_eq!((applied.index, applied.outcomes.len()), (7, 7));
     }
 }

@@ -11,6 +11,9 @@ use quorate_store::{Batch, BatchWrite, Read, StateError};
 /// Called with a key and its value; false ends the scan.
 pub(crate) type Visit<'v> = &'v mut dyn FnMut(&[u8], &[u8]) -> bool;
 
+/// The memory of a buffered write besides its key and value.
+const WRITE_OVERHEAD_BYTES: usize = 128;
+
 /// Pending writes (`None`: removed) over a store.
 pub(crate) struct Overlay<'a> {
     base: &'a dyn Read,
@@ -19,6 +22,7 @@ pub(crate) struct Overlay<'a> {
     deleted: Vec<Range<Bytes>>,
     /// See [`Self::load`].
     loaded: Vec<BatchWrite>,
+    bytes: usize,
 }
 
 impl<'a> Overlay<'a> {
@@ -28,7 +32,13 @@ impl<'a> Overlay<'a> {
             writes: BTreeMap::new(),
             deleted: Vec::new(),
             loaded: Vec::new(),
+            bytes: 0,
         }
+    }
+
+    /// The size of all puts and deletes so far, including those that later ones have replaced.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
     }
 
     pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError> {
@@ -40,10 +50,12 @@ impl<'a> Overlay<'a> {
     }
 
     pub(crate) fn put(&mut self, key: Bytes, value: Bytes) {
+        self.bytes += WRITE_OVERHEAD_BYTES + key.len() + value.len();
         self.writes.insert(key, Some(value));
     }
 
     pub(crate) fn delete(&mut self, key: Bytes) {
+        self.bytes += WRITE_OVERHEAD_BYTES + key.len();
         self.writes.insert(key, None);
     }
 
