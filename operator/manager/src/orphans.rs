@@ -153,7 +153,7 @@ impl Adopter {
         let api = Api::<Secret>::namespaced(self.client.clone(), self.namespace());
         let failed = |error| failure(&format!("Secret {name}"), error);
         let live = api.get_opt(name).await.map_err(failed)?;
-        let live = live.filter(|it| self.is_orphan(&it.metadata) && is_generated(&it.metadata));
+        let live = live.filter(|it| self.is_orphan(&it.metadata) && needs_owner(&it.metadata));
         if let Some(mut secret) = live {
             self.check_not_deleted().await?;
             tracing::info!(kind = "Secret", name, "adopting an orphan");
@@ -215,10 +215,15 @@ fn is_orphan(metadata: &ObjectMeta, owner: &Owner) -> bool {
         && label(INSTANCE) == Some(owner.resource.name.as_str())
 }
 
-/// Whether a Secret has the component label of a generated one. A user's password may carry the
-/// resource's other labels, and would be deleted with the resource if it were adopted.
-fn is_generated(secret: &ObjectMeta) -> bool {
-    matches!(component(secret), Some("binding" | "certificate" | "token"))
+/// Whether a Secret is a generated one that must have an owner. A user's password may carry the
+/// resource's other labels, and would be deleted with the resource if it were adopted. Tokens and
+/// issued certificates get their owner when they are ensured, and have none while claims are retained.
+fn needs_owner(secret: &ObjectMeta) -> bool {
+    let is_bundle = secret
+        .name
+        .as_ref()
+        .is_some_and(|it| it.ends_with("-ca-bundle"));
+    component(secret).is_some_and(|it| it == "binding" || it == "certificate" && is_bundle)
 }
 
 /// The UID in the pod templates. `None` unless they agree, because two clusters are never merged.
@@ -257,13 +262,16 @@ mod tests {
     }
 
     #[test]
-    fn only_generated_secrets_are_adopted() {
-        let check = |labels: Value| {
-            is_generated(&serde_json::from_value(json!({ "labels": labels })).unwrap())
+    fn retained_credentials_and_the_secrets_of_users_are_not_adopted() {
+        let check = |name: &str, component: &str| {
+            let labels = json!({ "app.kubernetes.io/component": component });
+            needs_owner(&serde_json::from_value(json!({ "name": name, "labels": labels })).unwrap())
         };
-        assert!(check(json!({ "app.kubernetes.io/component": "token" })));
-        assert!(!check(json!({ "app.kubernetes.io/component": "member" })));
-        assert!(!check(json!({ APP: "app" })));
+        assert!(check("a-rcl-binding", "binding"));
+        assert!(check("a-rcl-ca-bundle", "certificate"));
+        assert!(!check("a-rcl-tls", "certificate"));
+        assert!(!check("a-rcl-auth", "token"));
+        assert!(!check("password", "member"));
     }
 
     #[test]

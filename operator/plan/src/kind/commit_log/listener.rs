@@ -5,7 +5,7 @@ use k8s_openapi::api::core::v1::Service;
 use quorate_api::commit_log::{
     ExternalAddress, ExternalListener, ExternalListenerStatus, ExternalListenerType,
 };
-use quorate_api::{CommitLog, ServiceType};
+use quorate_api::{CommitLog, ServiceType, Tls};
 use serde_json::json;
 
 use super::constants::EXTERNAL_PORT;
@@ -31,6 +31,20 @@ pub(super) fn expose(pool: &mut Pool, listener: &ExternalListener, addresses: &[
             annotations: listener.annotations.clone(),
         }),
     });
+}
+
+/// Adds the advertised hosts to a certificate of the operator's CA, because clients verify them.
+pub(super) fn add_certificate_names(resource: &CommitLog, tls: &mut Tls) {
+    let status = resource.status.as_ref();
+    let listener = status.and_then(|it| it.external_listener.as_ref());
+    let Some(listener) = listener.filter(|_| tls.is_issued_by_operator()) else {
+        return;
+    };
+    let servers = listener.bootstrap_servers.split(',');
+    let hosts = servers.filter_map(|it| Some(it.rsplit_once(':')?.0.trim_matches(['[', ']'])));
+    tls.alt_names.extend(hosts.map(str::to_ascii_lowercase));
+    tls.alt_names.sort();
+    tls.alt_names.dedup();
 }
 
 /// The addresses in the resource's status.

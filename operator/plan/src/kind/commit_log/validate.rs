@@ -9,7 +9,7 @@ use quorate_wire::DataSettings;
 
 use super::constants::{NAMES, POOL};
 use super::declarations::{self, file::DeclarationsFile};
-use super::listener::recorded_addresses;
+use super::listener::{add_certificate_names, recorded_addresses};
 use super::{oauth, users};
 use crate::common::backup::BackupPlan;
 use crate::common::check::{Checked, ValidationErrors};
@@ -69,6 +69,7 @@ pub fn validate(resource: &CommitLog, env: &Env) -> Result<ValidCommitLog, Vec<I
     let external_listener = spec.listeners.as_ref().map(|all| all.external.clone());
     if let Some(listener) = &external_listener {
         errors.annotations("spec.listeners.external.annotations", &listener.annotations);
+        add_certificate_names(resource, common.tls.as_mut().expect("every spec has tls"));
     }
     declarations::validate::check(resource, &mut errors);
     oauth::check(spec, &mut errors);
