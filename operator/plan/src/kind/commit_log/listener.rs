@@ -187,4 +187,20 @@ mod tests {
             );
         }
     }
+
+    #[test]
+    fn the_operators_certificate_covers_the_advertised_hosts() {
+        let listener =
+            json!({ "bootstrapServers": "b.example.com:1,[fd00::1]:2", "addresses": [] });
+        let resource =
+            json!({ "metadata": {}, "spec": {}, "status": { "externalListener": listener } });
+        let resource = serde_json::from_value(resource).unwrap();
+        let names = |tls| {
+            let mut tls = serde_json::from_value(tls).unwrap();
+            add_certificate_names(&resource, &mut tls);
+            tls.alt_names
+        };
+        assert_eq!(names(json!({})), ["b.example.com", "fd00::1"]);
+        assert!(names(json!({ "secretName": "own" })).is_empty());
+    }
 }
