@@ -44,7 +44,8 @@ spec:
 
   # Clients use TLS and a generated login in the Secret demo-clg-auth. `quorate connect` supplies both.
   # The opt-outs are `auth: {anonymous: true}` and `tls: {clients: Plaintext}`.
-  #auth: {}
+  #auth:
+  #  allowEveryoneIfNoAclFound: false
   #tls:
   #  clients: Tls
   # With `listeners: {external: {type: LoadBalancer}}` clients outside Kubernetes can connect.

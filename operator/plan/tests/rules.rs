@@ -198,7 +198,11 @@ fn the_defaults_of_the_schema_are_those_of_the_types() {
         let mut by_type = (kind.example().defaults)();
         let fields = by_type.as_object_mut().unwrap();
         assert_eq!(fields.remove("tls"), Some(json!({ "clients": "Tls" })));
-        assert!(fields.remove("auth").is_none_or(|it| it == json!({})));
+        assert!(
+            fields
+                .remove("auth")
+                .is_none_or(|it| it["anonymous"].is_null())
+        );
         assert_eq!(by_schema["spec"], by_type);
     }
 }
