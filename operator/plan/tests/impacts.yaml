@@ -59,6 +59,7 @@
 - { kind: RaftCluster, old: {}, new: { history: { retentionMs: 1000 } }, warns: [spec.history.retentionMs 3600000 -> 1000] }
 - { kind: RaftCluster, old: {}, new: { history: { retentionMs: 0 }, snapshots: { keepEntries: 0 } } }
 - { kind: RaftCluster, old: { history: { retentionMs: 1000 } }, new: {} }
+- { kind: RaftCluster, old: { etcd: {} }, new: {}, warns: ["spec.etcd: is removed"] }
 
 - kind: Cache
   old: { memory: 1Gi }
@@ -203,6 +204,17 @@
 - { kind: GeoStore, old: { strictIsolation: false }, new: {}, warns: [spec.strictIsolation false -> true], refused: "spec.strictIsolation: is omitted" }
 - { kind: GeoStore, old: { allowMultipleWinners: true }, new: {}, warns: [spec.allowMultipleWinners true -> false], refused: "spec.allowMultipleWinners: is omitted" }
 - { kind: GeoStore, old: { allowMultipleWinners: true }, new: { allowMultipleWinners: false }, warns: [spec.allowMultipleWinners true -> false] }
+- kind: GeoStore
+  old: &narrowed { tls: { secretName: s }, memberService: {}, remotePeers: [{ ipBlock: { cidr: 192.0.2.0/24 } }] }
+  new: { tls: { secretName: s }, memberService: {} }
+  warns: [spec.remotePeers]
+  refused: 'Add `remotePeers: [{ipBlock: {cidr: "192.0.2.0/24"}}]`'
+- kind: GeoStore
+  old: *narrowed
+  new: &opened { tls: { secretName: s }, memberService: {}, remotePeers: [{ namespaceSelector: {} }, { ipBlock: { cidr: 0.0.0.0/0 } }] }
+- { kind: GeoStore, old: *opened, new: { tls: { secretName: s }, memberService: {} } }
+- { kind: GeoStore, old: *narrowed, new: { tls: { secretName: s } } }
+- { kind: GeoStore, old: *narrowed, new: { tls: { secretName: s }, memberService: {}, networkPolicy: { enabled: false } } }
 
 - kind: JobQueue
   old: { limits: { maxFinishedJobs: 20000, maxRecords: 2000000, maxLogBytes: 300000000, maxFileBytes: 5000000000 } }
@@ -256,3 +268,15 @@
   warns: ["spec.sql: the state of c.aggregate is discarded", "spec.sql: the state of b.aggregate expires sooner"]
 
 - { kind: WebApp, old: { image: a, replicas: 3 }, new: { image: b } }
+- kind: WebApp
+  old: &closed { image: a, security: { clients: [] } }
+  new: { image: a }
+  warns: ["spec.security.clients [] -> "]
+  refused: '`security: {clients: [{namespaceSelector: {}}, {ipBlock: {cidr: "0.0.0.0/0"}}]}` to accept that'
+- kind: WebApp
+  old: *closed
+  new: { image: a, security: { clients: [{ namespaceSelector: {} }, { ipBlock: { cidr: 0.0.0.0/0 } }] } }
+- kind: WebApp
+  old: { image: a, security: { clients: [{ namespaceSelector: {} }, { ipBlock: { cidr: 0.0.0.0/0 } }, { ipBlock: { cidr: "::/0" } }] } }
+  new: { image: a }
+- { kind: WebApp, old: *closed, new: { image: a, security: { networkPolicy: none } } }

@@ -1,4 +1,4 @@
-//! The omitted fields, common to all kinds, whose defaults would lock clients out or let strangers in.
+//! The omitted fields whose defaults would lock clients out or let strangers in.
 
 use serde_json::{Value, json};
 
@@ -48,22 +48,41 @@ fn of_block(field: &str, old: &Value, effect: &str) -> Impact {
     Impact::of_defaulted(field, effect).with_values(flow(&old), "{}")
 }
 
-/// Neither list has a default to state, so a list that restricts nothing stands for it.
 fn of_network_policy(old: &Value, new: &Value) -> Vec<Impact> {
-    let anyone = json!([{ "namespaceSelector": {} }, { "ipBlock": { "cidr": "0.0.0.0/0" } }]);
-    let lists = [
-        ("clients", anyone, "any client could reach the members"),
-        ("egress", json!([{}]), "the pods could reach any address"),
+    if new["enabled"] == false {
+        return Vec::new();
+    }
+    let clients = of_peers(
+        "spec.networkPolicy.clients",
+        &old["clients"],
+        &new["clients"],
+        "any client could reach the members",
+    );
+    let egress = of_list(
+        "spec.networkPolicy.egress",
+        &old["egress"],
+        &new["egress"],
+        &[json!({})],
+        "the pods could reach any address",
+    );
+    clients.into_iter().chain(egress).collect()
+}
+
+/// The impact of omitting a list of NetworkPolicy peers.
+pub(crate) fn of_peers(field: &str, old: &Value, new: &Value, effect: &str) -> Option<Impact> {
+    let anyone = [
+        json!({ "namespaceSelector": {} }),
+        json!({ "ipBlock": { "cidr": "0.0.0.0/0" } }),
     ];
-    let opened = lists.into_iter().filter(|(name, open, _)| {
-        old[name].is_array() && old[name] != *open && new[name].is_null() && new["enabled"] != false
-    });
-    opened
-        .map(|(name, open, effect)| {
-            Impact::of_defaulted(&format!("spec.networkPolicy.{name}"), effect)
-                .with_values(flow(&old[name]), flow(&open))
-        })
-        .collect()
+    of_list(field, old, new, &anyone, effect)
+}
+
+/// An allowlist has no default to state, so the entries `open`, which restrict nothing, stand for it.
+fn of_list(field: &str, old: &Value, new: &Value, open: &[Value], effect: &str) -> Option<Impact> {
+    let entries = old.as_array()?;
+    let was_open = open.iter().all(|it| entries.contains(it));
+    (new.is_null() && !was_open)
+        .then(|| Impact::of_defaulted(field, effect).with_values(flow(old), flow(&json!(open))))
 }
 
 /// A value as one line of YAML.

@@ -81,12 +81,13 @@ impl StatefulKind for GeoStores {
     /// Members hand off their data before they leave.
     fn impacts(old: &GeoStore, new: &GeoStore) -> Vec<crate::Impact> {
         let refusals = isolation::new_refusals(&old.spec, &new.spec);
+        let peers = pools::opened_bus(&old.spec, &new.spec);
         let [old, new] = [old, new].map(|it| it.spec.regions.iter().map(|it| &it.name));
         let regions = crate::impact::removed(old, new).map(|names| {
             let effect = format!("the volumes of these regions are deleted: {names}");
             crate::Impact::of_defaulted("spec.regions", effect)
         });
-        regions.into_iter().chain(refusals).collect()
+        regions.into_iter().chain(refusals).chain(peers).collect()
     }
 
     fn pools(valid: &ValidGeoStore) -> Vec<Pool> {

@@ -2,15 +2,18 @@
 
 use std::fmt::Write as _;
 
-use quorate_api::Pods;
+use quorate_api::{GeoStoreSpec, Pods};
 use quorate_wire::geo_store::{self as wire, ORDINAL, Topology};
+use serde_json::json;
 
 use super::constants::{BINARY, PORTS, TOPOLOGY_FILE};
 use super::regions::Region;
 use super::validate::ValidGeoStore;
+use crate::Impact;
 use crate::common::auth::{password_secret, with_password};
 use crate::common::check::Checked;
 use crate::common::hosts::pod_host;
+use crate::impact::access::of_peers;
 use crate::pool::{ExternalPort, LiveFile, Pool, Port, Problem, Program};
 use crate::reason::Reason;
 
@@ -45,7 +48,7 @@ pub(super) fn pools(valid: &ValidGeoStore) -> Vec<Pool> {
         variable: "QUORATE_TOPOLOGY_FILE",
         content: serde_json::to_string(&topology(valid)).unwrap_or_default(),
     };
-    let is_multi_cluster = spec.member_service.is_some() || !spec.remote_regions.is_empty();
+    let is_multi_cluster = spans_clusters(spec);
     let pools = valid.regions.iter().map(|region| {
         let program = Program {
             binary: BINARY,
@@ -144,4 +147,18 @@ fn topology(valid: &ValidGeoStore) -> Topology {
         bootstrap: valid.bootstrap,
         hash_tags: valid.allows_migration,
     }
+}
+
+fn spans_clusters(spec: &GeoStoreSpec) -> bool {
+    spec.member_service.is_some() || !spec.remote_regions.is_empty()
+}
+
+/// The impact of omitting `remotePeers` while the policy still has the rule that it narrows.
+pub(super) fn opened_bus(old: &GeoStoreSpec, new: &GeoStoreSpec) -> Option<Impact> {
+    if !spans_clusters(new) || json!(new)["networkPolicy"]["enabled"] == false {
+        return None;
+    }
+    let [old, new] = [old, new].map(|it| json!(it.remote_peers));
+    let effect = "any address could reach the replication port";
+    of_peers("spec.remotePeers", &old, &new, effect)
 }

@@ -1,10 +1,14 @@
-//! The edits of a RaftCluster that delete data. `spec.snapshots` compacts only the Raft log.
+//! The edits of a RaftCluster that delete data or disconnect clients. `spec.snapshots` compacts
+//! only the Raft log.
 
 use quorate_api::RaftClusterSpec;
 
 use crate::Impact;
 
 pub(super) fn of(old: &RaftClusterSpec, new: &RaftClusterSpec) -> Vec<Impact> {
+    // It cannot need consent: omitting `etcd` is the only way to turn that API off.
+    let etcd = (old.etcd.is_some() && new.etcd.is_none())
+        .then(|| Impact::new("spec.etcd", "is removed, so etcd clients cannot connect"));
     let [old, new] = [old, new].map(|it| it.history.clone().unwrap_or_default());
     let limits = [
         (
@@ -22,5 +26,6 @@ pub(super) fn of(old: &RaftClusterSpec, new: &RaftClusterSpec) -> Vec<Impact> {
         .map(|(field, old, new)| {
             Impact::of_defaulted(field, "older revisions are compacted").with_values(old, new)
         })
+        .chain(etcd)
         .collect()
 }

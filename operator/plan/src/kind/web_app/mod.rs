@@ -33,7 +33,7 @@ use crate::slo::Slo;
 use crate::{
     AnyDesired, AnyKind, AnyStatus, Applied, Decision, DependencyReader, Env, Invalid, KindNames,
     KindStatus, Names, Object, Objects, Observed, Prepared, Refusal, Rejected, SecretChanges,
-    Stage, TokenSecret, history,
+    Stage, TokenSecret, history, impact, maintenance,
 };
 use plan::Plan;
 use validate::{NAMES, ValidWebApp};
@@ -52,9 +52,19 @@ impl AnyKind for WebApps {
         false
     }
 
-    /// Its pods have no volume that stores data.
-    fn impacts(&self, _: &Value, _: &Value) -> Vec<crate::Impact> {
-        Vec::new()
+    /// Its pods have no volume that stores data, so only access can change.
+    fn impacts(&self, old: &Value, new: &Value) -> Vec<crate::Impact> {
+        let running = maintenance::running(old);
+        let [old, new] = [&running, new].map(|it| &it["spec"]["security"]);
+        if new["networkPolicy"] == "none" {
+            return Vec::new();
+        }
+        Vec::from_iter(impact::access::of_peers(
+            "spec.security.clients",
+            &old["clients"],
+            &new["clients"],
+            "any client could reach the application",
+        ))
     }
 
     fn crd(&self) -> CustomResourceDefinition {
@@ -68,7 +78,13 @@ impl AnyKind for WebApps {
     }
 
     fn validate(&self, resource: &Value, env: &Env) -> Result<Box<dyn AnyDesired>, Rejected> {
-        Ok(Box::new(ValidWebApp::of(resource, env)?))
+        let app = ValidWebApp::of(resource, env)?;
+        // The objects of an invalid resource stay as they are, including its NetworkPolicy.
+        let missing = impact::missing_consents(&self.impacts(resource, resource), resource);
+        if !missing.is_empty() {
+            return Err(Rejected::Invalid(missing));
+        }
+        Ok(Box::new(app))
     }
 
     fn invalid_status(
