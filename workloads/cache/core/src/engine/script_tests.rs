@@ -252,7 +252,8 @@ const MIGRATE_JOBS: &str = "local jobs = redis.call('zrangebyscore', 'delayed', 
     end
     return jobs";
 
-/// A primary with a log and its replica, with `thousands` of due jobs of 210 bytes.
+/// A primary with a log and its replica, with `thousands` of due jobs of 231 bytes. Lua hashes every eighth byte of
+/// such a string, which here covers every digit.
 fn with_due_jobs(memory: u64, thousands: usize) -> [Client; 2] {
     let [mut primary, mut replica] = [(); 2].map(|()| {
         let mut client = Client::new(Settings {
@@ -267,7 +268,7 @@ fn with_due_jobs(memory: u64, thousands: usize) -> [Client; 2] {
     });
     replica.engine.set_replica(true);
     for batch in 0..thousands {
-        let jobs = (0..1000).map(|job| format!(" 1 {}", format!("{batch:04}{job:03}").repeat(30)));
+        let jobs = (0..1000).map(|job| format!(" 1 {}", format!("{batch:04}{job:03}").repeat(33)));
         primary.check(&[(&format!("zadd delayed{}", String::from_iter(jobs)), ":1000")]);
         replicate(&mut primary, &mut replica);
     }
