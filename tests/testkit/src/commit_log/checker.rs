@@ -23,6 +23,8 @@ struct Observations {
     records: LogChecker,
     /// The first anomaly found.
     anomaly: Option<Anomaly>,
+    /// The number of acknowledged records.
+    delivered: u64,
     /// The number of acknowledgements that had an offset.
     acknowledged: u64,
     /// The live consumer and its position.
@@ -48,6 +50,7 @@ impl LiveChecker {
                 eprintln!("{line}");
                 continue;
             };
+            self.observations().delivered += 1;
             // A record that is acknowledged implicitly by a later batch has no offset.
             let offset = report
                 .split_once(')')
@@ -59,6 +62,11 @@ impl LiveChecker {
                 seen.acknowledged += 1;
             }
         }
+    }
+
+    /// The number of records that the producer has reported as acknowledged.
+    pub fn delivered(&self) -> u64 {
+        self.observations().delivered
     }
 
     /// Starts the live consumer unless it is running. kcat exits if its first request gets no response.

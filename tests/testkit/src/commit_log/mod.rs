@@ -13,7 +13,6 @@ pub(crate) mod transaction_fixture;
 mod writer;
 
 use std::net::IpAddr;
-use std::process::Stdio;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
@@ -39,7 +38,7 @@ pub struct Numbers {
     pub pause: Duration,
     /// The DNS server; `None` uses the system resolver.
     pub nameserver: Option<IpAddr>,
-    /// How often the high watermark is polled.
+    /// How often the acknowledgements are counted, and a consumer that has exited is restarted.
     pub poll_interval: Duration,
 }
 
@@ -96,9 +95,9 @@ impl Workload for Numbers {
                     .lock()
                     .unwrap_or_else(PoisonError::into_inner)
                     .clone();
-                // A failed poll says nothing about progress.
-                if let Ok(end) = high_watermark(&bootstrap, &poller_kcat) {
-                    poller_progress.count(end, 0);
+                let delivered = follower.delivered();
+                poller_progress.count(delivered, 0);
+                if delivered > 0 {
                     // The final check fails if the consumer never started.
                     let _ = follower.start_consumer(&bootstrap, &poller_kcat);
                 }
@@ -119,7 +118,7 @@ impl Workload for Numbers {
 }
 
 impl RunningWorkload for RunningLoad {
-    /// Only the poller and the consumer need them: the producer discovers brokers through metadata.
+    /// Only the consumer needs them: the producer discovers brokers through metadata.
     fn set_endpoints(&self, endpoints: Vec<String>) {
         if let Ok(now) = addresses(&endpoints) {
             *self
@@ -168,18 +167,4 @@ fn addresses(endpoints: &[String]) -> Result<String> {
     let addresses = endpoints.iter().map(|one| Some(one.split_once("://")?.1));
     let addresses = addresses.collect::<Option<Vec<_>>>();
     Ok(addresses.context("expected URLs")?.join(","))
-}
-
-/// The high watermark, which is the number of acknowledged records.
-fn high_watermark(addresses: &str, kcat: &Kcat) -> Result<u64> {
-    let mut kcat = kcat.command(addresses);
-    kcat.args(["-Q", "-t", &format!("{TOPIC}:0:-1"), "-m", "1"]);
-    let stdout = kcat.stderr(Stdio::null()).output()?.stdout;
-    let stdout = String::from_utf8(stdout)?;
-    let offset = stdout
-        .trim()
-        .rsplit(' ')
-        .next()
-        .context("kcat printed no offset")?;
-    offset.parse().with_context(|| stdout.clone())
 }
