@@ -54,6 +54,18 @@ fn the_data_of_every_release_opens_intact() -> Result<()> {
     Ok(())
 }
 
+/// Unlike a held resource, an upgraded one raises its feature level over the old data.
+#[test]
+#[ignore = "restarts the members of every fixture four times: make soak PART=upgrades/processes"]
+fn the_data_of_older_releases_survives_the_upgrade() -> Result<()> {
+    let _lock = lock_machine();
+    for release in releases()?.iter().rev().skip(1).rev() {
+        verify(&release.fixture(), true)?;
+        println!("format {}: upgraded", release.format);
+    }
+    Ok(())
+}
+
 /// Opens each part of a fixture and restores its backups. Returns the number of backups. Its
 /// resources stay held, unless the test `consents`.
 fn verify(fixture: &Fixture, consents: bool) -> Result<usize> {
