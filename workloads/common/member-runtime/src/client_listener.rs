@@ -74,6 +74,13 @@ impl Member {
 
     /// Serves clients until shutdown.
     pub fn serve_clients(&self, clients: ClientListener) {
+        // Not at the start: a process that serves no client, such as a worker, needs no certificate.
+        if self.info.tls.is_none() {
+            tracing::warn!(
+                listener = clients.name,
+                "insecure: no certificates were given (tls-dir), so anybody who reaches the ports may read, write and administer"
+            );
+        }
         let mut routes = clients.routes;
         if let Some(authenticator) = clients.authenticator {
             routes = authenticated(routes, authenticator, clients.challenge);

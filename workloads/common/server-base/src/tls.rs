@@ -120,9 +120,6 @@ pub fn open(
     mode: TlsMode,
 ) -> Result<Option<Arc<Tls>>, TlsError> {
     let Some(dir) = dir else {
-        tracing::warn!(
-            "insecure: no certificates were given (tls-dir), so anybody who reaches the ports may read, write and administer"
-        );
         return Ok(None);
     };
     if mode != TlsMode::Require {
