@@ -12,7 +12,7 @@ use futures::future::BoxFuture;
 use http::{HeaderValue, StatusCode, Version, header};
 use hyper::service::service_fn;
 use hyper_util::rt::TokioExecutor;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 
 use crate::conn::{Conn, HANDSHAKE_TIMEOUT};
@@ -25,8 +25,8 @@ use crate::serve::{protocols, transport};
 /// Printable ASCII without `%`, so that it is valid in every protocol.
 const MESSAGE: &str = "This port requires TLS. Connect with TLS, using the CA and the credentials \
                        of the resource's binding, or run the client with `quorate connect`.";
-/// How much of a Redis client's pipeline is read before its connection is closed.
-const MAX_DRAIN_BYTES: u64 = 1 << 20;
+/// How much a Redis client may send before its connection is closed.
+const MAX_REQUEST_BYTES: u64 = 64 << 10;
 
 /// The protocol of a client port.
 #[derive(Clone, Copy, Debug)]
@@ -54,12 +54,21 @@ pub(crate) async fn refuse(tcp: TcpStream, protocol: Protocol) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, "the client does not use TLS")
 }
 
+/// Answers every command, because client libraries ignore the errors of their first ones, such as
+/// `CLIENT SETINFO`.
 async fn reply_in_resp(mut tcp: TcpStream) -> io::Result<()> {
-    tcp.write_all(format!("-ERR {MESSAGE}\r\n").as_bytes())
-        .await?;
-    tcp.shutdown().await?;
-    // Closing a socket with unread requests resets it, which can discard the reply.
-    tokio::io::copy(&mut tcp.take(MAX_DRAIN_BYTES), &mut tokio::io::sink()).await?;
+    let error = format!("-ERR {MESSAGE}\r\n");
+    let (reader, mut writer) = tcp.split();
+    let mut lines = BufReader::new(reader.take(MAX_REQUEST_BYTES)).split(b'\n');
+    let mut has_arrays = false;
+    while let Some(line) = lines.next_segment().await? {
+        // A command is an array, or one line from a client that sends no arrays.
+        let starts_array = line.starts_with(b"*");
+        has_arrays |= starts_array;
+        if starts_array || !has_arrays {
+            writer.write_all(error.as_bytes()).await?;
+        }
+    }
     Ok(())
 }
 

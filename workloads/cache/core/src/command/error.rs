@@ -65,7 +65,8 @@ pub(crate) enum CommandError {
     NoAuth,
     #[error(
         "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> \
-         option can be used to authenticate the client and select the RESP protocol version at the same time"
+         option can be used to authenticate the client and select the RESP protocol version at the same time. Send the \
+         password of the resource's binding, or use `quorate connect`"
     )]
     HelloFirst,
     #[error("WRONGPASS invalid username-password pair or user is disabled.")]

@@ -326,6 +326,9 @@ async fn refusal(protocol: Protocol, request: &[u8]) -> Vec<u8> {
     let (tcp, _) = listener.accept().await.unwrap();
     let exchange = async move {
         client.write_all(request).await.unwrap();
+        if matches!(protocol, Protocol::Redis) {
+            client.shutdown().await.unwrap();
+        }
         let mut reply = Vec::new();
         // Kafka's port closes with the request unread, which resets the connection.
         _ = client.read_to_end(&mut reply).await;
@@ -373,6 +376,9 @@ async fn a_plaintext_client_is_told_to_use_tls() {
         assert!(reply.starts_with(start) && reply.contains(part), "{reply}");
         assert!(reply.contains("`quorate connect`"), "{reply}");
     }
+    let two_commands = b"*2\r\n$6\r\nCLIENT\r\n$7\r\nSETINFO\r\n*2\r\n$3\r\nGET\r\n$1\r\na\r\n";
+    let reply = String::from_utf8(refusal(Protocol::Redis, two_commands).await).unwrap();
+    assert_eq!(reply.matches("-ERR This port requires TLS.").count(), 2);
     let api_versions = b"\0\0\0\x0a\0\x12\0\0\0\0\0\x01\xff\xff";
     assert_eq!(refusal(Protocol::Kafka, api_versions).await, b"");
 }
