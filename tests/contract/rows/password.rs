@@ -138,6 +138,11 @@ fn turn_on(host: &mut Host, kind: &'static Kind) -> Result<()> {
 
     let mut patch = set_password(store, password)?;
     patch["auth"]["anonymous"] = Value::Null;
+    if processor(store).is_some() {
+        // The ACLs of the processor's user end `allowEveryoneIfNoAclFound` for its topics.
+        let acl = json!({ "resource": "Topic", "name": "*", "operations": ["All"] });
+        patch["users"] = json!([{ "name": "app", "acls": [acl] }]);
+    }
     store.patch(&patch)?;
     store.wait_reason("AnonymousAccess", "True", "WaitingForMembers")?;
     let mut refusal = None;

@@ -94,7 +94,7 @@ fn a_failover_that_may_lose_writes_is_reported() -> Result<()> {
 fn a_primary_that_dies_during_a_resync_loses_no_key() -> Result<()> {
     quorate_requirements::require!(REDIS_TOOLS);
     let _lock = lock_machine();
-    let spec = json!({ "mode": "Cluster", "shards": 1 });
+    let spec = json!({ "mode": "Replicated" });
     let cache = Cache::of(&spec, tempfile::tempdir()?)?;
     let old = primary(&cache, 0)?;
     let write = "(seq -f 'key%g value' 60000 | xargs -n 2000 echo mset; echo wait 2 0)";
