@@ -74,7 +74,7 @@ pub(crate) enum Command {
     Status(StatusArgs),
     /// Opens loopback ports to a resource, for clients such as redis-cli, kcat and curl.
     #[command(
-        after_help = "Examples:\n  quorate connect cache/demo --port 6379\n  quorate connect cache/demo -- redis-cli get greeting\n  quorate connect raftcluster/demo --shell\n  quorate connect KIND/NAME -- kcat -L"
+        after_help = "Examples:\n  quorate connect cache/demo --port 6379\n  quorate connect cache/demo -- redis-cli get greeting\n  quorate connect KIND/NAME --shell\n  quorate connect KIND/NAME -- kcat -L"
     )]
     Connect(ConnectArgs),
     /// Serves the web console on a loopback port, with your own rights.
