@@ -42,7 +42,7 @@ fn the_staging_pod_starts_before_a_member_without_persistence_is_replaced() {
     let own = json!({ "keys": 7, "staging": {} });
     let tier = json!({ "size": "64Mi" });
     for (from, to) in [
-        (volatile(), json!({ "memory": "512Mi" })),
+        (volatile(), json!({ "memory": "512Mi", "persistence": {} })),
         (
             volatile(),
             json!({ "mode": "Replicated", "persistence": {} }),
