@@ -155,6 +155,7 @@ impl State {
                 return conflict("it is a task; rerun its workflow");
             }
             Verb::Rerun if job.state.is_failure() => {
+                self.check_outcomes_are_known(id, job.predecessors())?;
                 self.check_limits(
                     &job.tenant,
                     Size {

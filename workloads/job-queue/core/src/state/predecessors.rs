@@ -2,14 +2,14 @@
 //!
 //! A predecessor exists before its successor, so there are no cycles. An unmet condition ends the
 //! successor in the batch that finishes the predecessor. A predecessor that has left the history
-//! therefore counts as met.
+//! therefore counts as met, except in a rerun, which is refused.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use super::State;
 use super::task_release::NotRun;
-use crate::error::{Result, require};
+use crate::error::{Error, Result, require};
 use crate::job::JobState;
 use crate::planted::planted;
 use crate::scheduler::{Blocker, Explanation};
@@ -88,6 +88,19 @@ impl State {
             )?;
         }
         Ok(())
+    }
+
+    /// Refuses to rerun `id` if a condition depends on an outcome that is no longer known. The work
+    /// might otherwise run although its predecessor failed.
+    pub(super) fn check_outcomes_are_known(&self, id: u64, after: &[Predecessor]) -> Result<()> {
+        let mut conditional = after.iter().filter(|it| it.when != Condition::Always);
+        match conditional.find(|it| self.submitted_or_archived(it.id).is_none()) {
+            None => Ok(()),
+            Some(unknown) => Err(Error::Conflict(format!(
+                "cannot rerun {id}: it depends on the outcome of {}, which has left the history; submit it again",
+                unknown.id
+            ))),
+        }
     }
 
     /// A predecessor that has not finished, such as `job 7`, and its state. One that ended

@@ -41,6 +41,7 @@ impl State {
             is_cancelled: false,
             ..self.rows.workflows[&id].clone()
         };
+        self.check_outcomes_are_known(id, &workflow.after)?;
         self.check_limits(&workflow.tenant, graph.size)?;
         // A follower repeats only the items that its source repeats.
         let partial: BTreeSet<_> = graph

@@ -74,6 +74,24 @@ fn a_failure_ends_a_long_chain_and_a_rerun_waits_again() {
 }
 
 #[test]
+fn a_rerun_is_refused_once_its_failed_predecessor_has_left_the_history() {
+    let mut fixture = Fixture::new();
+    fixture.submit(json!({})).unwrap();
+    fixture.submit(after(1, "succeeded")).unwrap();
+    let yaml = "after: [{id: 1, when: succeeded}]\ntasks: [{name: t, command: [x]}]";
+    fixture.submit_yaml(yaml).unwrap();
+    fixture.exit(1, "");
+    fixture.state.delete_job(1);
+    let job = fixture.state.change_job(2, Verb::Rerun);
+    let workflow = fixture.state.change_workflow(3, Verb::Rerun);
+    for result in [job, workflow] {
+        let error = result.unwrap_err().to_string();
+        assert!(error.contains("has left the history"), "{error}");
+    }
+    assert_eq!(fixture.job(2)["state"], "UpstreamFailed");
+}
+
+#[test]
 fn a_task_a_missing_id_and_the_work_of_another_tenant_are_refused() {
     let mut fixture = Fixture::new();
     fixture.workflow(None, json!([{ "name": "a" }])).unwrap();
