@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use quorate_plan::kinds;
 
 use crate::contract::kinds::KINDS;
-use crate::contract::rows::ROWS;
+use crate::contract::rows::{ROWS, memory};
 use crate::contract::table::{Cell, run_all, sample, selected};
 use crate::contract::{Host, HostType};
 use crate::local_host::LocalHost;
@@ -22,10 +22,29 @@ fn the_contract_holds() -> Result<()> {
     run_all(&selected(HostType::Processes)?, run)
 }
 
+#[test]
+#[ignore = "make soak PART=contract/memory"]
+fn no_load_passes_the_advised_memory_limit() -> Result<()> {
+    let mut cells = selected(HostType::Processes)?;
+    cells.retain(|cell| cell.row.name == memory::ROW.name);
+    ensure!(!cells.is_empty(), "no cell of the row is selected");
+    run_all(&cells, |cell| {
+        // A cgroup can be removed only after its member has ended.
+        let mut cgroups = Vec::new();
+        with_host(cell, |host| {
+            memory::run_in_cgroups(host, cell.kind, &mut cgroups)
+        })
+    })
+}
+
 fn run(cell: Cell) -> Result<()> {
+    with_host(cell, |host| cell.run(host))
+}
+
+fn with_host(cell: Cell, test: impl FnOnce(&mut Host) -> Result<()>) -> Result<()> {
     let local = LocalHost::start_secure(cell.kind.name)?;
     let mut host = Host::local(local.up, &local.folder.path().join("state"))?;
-    cell.run(&mut host)
+    test(&mut host)
 }
 
 fn manual() -> String {

@@ -6,6 +6,7 @@ mod endpoint;
 mod full_disk;
 mod lone_survivor;
 mod lost_volume;
+pub mod memory;
 mod orphan;
 mod outage;
 mod password;
@@ -32,6 +33,7 @@ pub static ROWS: &[Row] = &[
     recovery::RESTART,
     outage::ROW,
     refusals::ROW,
+    memory::ROW,
     slow::CPU,
     slow::DISK,
     password::CHANGE,

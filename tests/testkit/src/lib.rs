@@ -5,6 +5,7 @@
 mod admin_client;
 mod authority;
 pub mod cache;
+mod cgroup;
 mod client_commands;
 mod command;
 pub mod commit_log;
@@ -33,6 +34,7 @@ mod workload;
 
 pub use admin_client::AdminClient;
 pub use authority::{Authority, certificates};
+pub use cgroup::MemoryCgroup;
 pub use credentials::Credentials;
 pub use listener::{Listener, Stream};
 pub use load::{Expect, Load, is_soak};

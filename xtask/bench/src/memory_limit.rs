@@ -2,19 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
+use quorate_testkit::MemoryCgroup;
 
 use crate::usage;
 
 const SCAN_INTERVAL: Duration = Duration::from_millis(100);
-const CGROUP_V1: &str = "/sys/fs/cgroup/memory";
-const CGROUP_V2: &str = "/sys/fs/cgroup";
 
 /// What the processes used since the last [`MemoryLimit::take`].
 #[derive(Debug, Default)]
@@ -35,7 +34,7 @@ pub struct MemoryLimit {
 impl MemoryLimit {
     pub fn start(program: &Path, bytes: u64) -> Result<Self> {
         // Fails here, and not in the thread, without the right to create a cgroup.
-        drop(Cgroup::create(0, bytes)?);
+        drop(MemoryCgroup::create(0, bytes)?);
         let program = program.canonicalize()?;
         let usage = Arc::new(Mutex::new(Usage::default()));
         let shared = Arc::clone(&usage);
@@ -44,8 +43,9 @@ impl MemoryLimit {
             let mut cgroups = BTreeMap::new();
             while stopped.recv_timeout(SCAN_INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 for pid in processes_of(&program) {
-                    cgroups.entry(pid).or_insert_with(|| {
-                        Cgroup::create(pid, bytes).expect("one was created before")
+                    cgroups.entry(pid).or_insert_with(|| Limited {
+                        cgroup: MemoryCgroup::create(pid, bytes).expect("one was created before"),
+                        cpu: Duration::ZERO,
                     });
                 }
                 let mut usage = shared.lock().expect("no holder panics");
@@ -87,38 +87,14 @@ fn processes_of(program: &Path) -> Vec<i32> {
         .collect()
 }
 
-struct Cgroup {
-    folder: PathBuf,
-    /// The file that counts OOM kills.
-    events: &'static str,
+/// A process in its cgroup.
+struct Limited {
+    cgroup: MemoryCgroup,
     /// The process's CPU time at the last sample.
     cpu: Duration,
 }
 
-impl Cgroup {
-    /// Creates the cgroup of a process. The ID 0 leaves it empty.
-    fn create(pid: i32, bytes: u64) -> Result<Self> {
-        let (root, limit, events) = if Path::new(CGROUP_V1).is_dir() {
-            (CGROUP_V1, "memory.limit_in_bytes", "memory.oom_control")
-        } else {
-            (CGROUP_V2, "memory.max", "memory.events")
-        };
-        let folder = Path::new(root).join(format!("quorate-bench-{pid}"));
-        fs::create_dir_all(&folder).context("cannot create a cgroup; run the benchmark as root")?;
-        fs::write(folder.join(limit), bytes.to_string()).context("cannot set a memory limit")?;
-        if pid != 0
-            && let Err(error) = fs::write(folder.join("cgroup.procs"), pid.to_string())
-            && error.raw_os_error() != Some(libc::ESRCH)
-        {
-            return Err(error).context("cannot move a process into its cgroup");
-        }
-        Ok(Self {
-            folder,
-            events,
-            cpu: Duration::ZERO,
-        })
-    }
-
+impl Limited {
     /// Adds what the process has used since the last sample. Returns whether it still runs.
     fn sample(&mut self, pid: i32, usage: &mut Usage) -> bool {
         if let (Ok(cpu), Ok(rss)) = (usage::cpu(&[pid]), usage::rss_max(&[pid])) {
@@ -127,16 +103,7 @@ impl Cgroup {
             self.cpu = cpu;
             return true;
         }
-        let events = fs::read_to_string(self.folder.join(self.events)).unwrap_or_default();
-        let kills = events.lines().find_map(|it| it.strip_prefix("oom_kill "));
-        usage.oom_kills += kills.and_then(|it| it.parse().ok()).unwrap_or(0);
+        usage.oom_kills += self.cgroup.oom_kills().expect("the cgroup exists");
         false
-    }
-}
-
-impl Drop for Cgroup {
-    fn drop(&mut self) {
-        // This fails while a process is left in it. An empty cgroup that stays behind is harmless.
-        let _ = fs::remove_dir(&self.folder);
     }
 }

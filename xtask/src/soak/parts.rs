@@ -83,7 +83,7 @@ pub const RELEASE: Part = Part { name: "release", about: "the subset to run befo
     step("kv-store", 3, Processes("--ignored kv_store::dynamodb::suites::motos_")),
     step("stream-processor", 5, Processes("--ignored stream_processor::flink::")),
     step("web-app", 3, Processes("--ignored web_app::")),
-    step("contract", 7, ProcessesWith(RELEASE_CELLS, "--ignored contract_table::")),
+    step("contract", 7, ProcessesWith(RELEASE_CELLS, "--ignored the_contract_holds")),
 ] };
 
 /// The parts of the whole soak. A step without `--ignored` runs tests of the fast tier that do more in the soak.
@@ -96,6 +96,7 @@ pub const PARTS: &[Part] = &[
         step("malformed", 50, Units("no_bytes_make_it_panic hostile_bytes_are_refused \
             damaged_commands_are_refused any_bytes_are_answered a_malformed_write_is_refused \
             a_malformed_batch_is_refused mutated_requests_do_not_break_the_broker")),
+        step("parsers", 20, UnitsWith("QUORATE_FUZZ_SECONDS='120'", "--test-threads=1 fuzz::fuzz_")),
         step("fuzzers", 20, Processes("--ignored fuzzers::")),
         step("mutants", 35, Xtask("mutants")),
     ] },
@@ -160,7 +161,8 @@ pub const PARTS: &[Part] = &[
         step("demos", 20, Processes("--ignored demonstrations::")),
     ] },
     Part { name: "contract", about: "the contract table", steps: &[
-        step("processes", 70, Processes("--ignored contract_table::")),
+        step("processes", 70, Processes("--ignored the_contract_holds")),
+        step("memory", 15, Processes("--ignored no_load_passes_the_advised_memory_limit")),
         step("kubernetes", 30, KubernetesWith(KUBERNETES_CELLS, "--ignored contract_table::")),
     ] },
     Part { name: "recovery", about: "restores, and failures of the operator and of etcd", steps: &[

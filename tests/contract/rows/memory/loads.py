@@ -1,0 +1,246 @@
+"""The three types of load. Each runs against one listener, whatever its protocol."""
+
+import collections
+import contextlib
+import threading
+import time
+from collections.abc import Callable, Iterable
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field
+from typing import ClassVar
+
+from protocols.base import Connection, Disconnected, Refused, Request, TimedOut
+from target import Target, wait
+
+# A request, or a function of the client's number that makes one.
+Requests = Request | Callable[[int], Request]
+# Requests for the listener's port, or functions that do something else.
+Steps = Callable[[], Iterable[Request | Callable[[Target], object]]]
+
+# How long the full loads stall, which is longer than any wait for memory.
+FULL_STALL_SECONDS = 7
+# The number of clients in a small load that cannot fill the budget.
+FEW_CLIENTS = 24
+SMALL_ROUNDS = 3
+
+
+@dataclass
+class Listener:
+    """One protocol on one port."""
+
+    port: str
+    protocol: str
+    # The requests that must keep succeeding under every load.
+    small: list[Request]
+    loads: list[Load]
+
+
+class Run:
+    """The state of one load while it runs."""
+
+    def __init__(self, target: Target, listener: Listener, is_full: bool) -> None:
+        self.target = target
+        self.listener = listener
+        self.is_full = is_full
+        self.outcomes: collections.Counter[str] = collections.Counter()
+        self.failures: collections.Counter[str] = collections.Counter()
+        # The most that was seen in use, by the budget's uses.
+        self.used: collections.Counter[str] = collections.Counter()
+        self.small_rounds = 0
+        self.slowest_small_seconds = 0.0
+        self.is_over = threading.Event()
+
+    def connect(self, request: Request) -> Connection:
+        return self.target.connect(self.listener.port, request)
+
+    def perform(self, steps: Steps) -> int:
+        """Returns the size of the replies."""
+        received = 0
+        for step in steps():
+            if isinstance(step, Request):
+                received += len(self.target.call(self.listener.port, step))
+            else:
+                step(self.target)
+        return received
+
+    def fail(self, who: str, error: Exception) -> None:
+        self.failures[f"{who}: {type(error).__name__}: {error}"] += 1
+
+    def send_small_requests(self, connection: Connection) -> None:
+        while not self.is_over.wait(0.02):
+            started = time.monotonic()
+            try:
+                for request in self.listener.small:
+                    connection.call(request)
+                self.used |= collections.Counter(self.target.budget()["bytes"])
+            except TimedOut:
+                # An unoptimised member can take seconds for one operation. A crowd still needs its rounds.
+                self.outcomes["small requests timed out"] += 1
+                continue
+            except Exception as error:  # noqa: BLE001
+                self.fail("a small request", error)
+                return
+            self.slowest_small_seconds = max(self.slowest_small_seconds, time.monotonic() - started)
+            self.small_rounds += 1
+
+    def stall(self, use: str, fills: bool) -> None:
+        """Returns once the load has reached the budget, and small requests have succeeded since."""
+        if fills:
+            # Large reservations get three quarters of a pool, and the last one may not fit.
+            half = self.target.budget()["limit_bytes"][use] // 2
+            wait(f"the load holds half of the {use} budget", lambda: self.used[use] >= half or self.failures, 20)
+        rounds = self.small_rounds + SMALL_ROUNDS
+        time.sleep(FULL_STALL_SECONDS if self.is_full else 0.2)
+        wait("small requests succeed", lambda: self.small_rounds >= rounds or self.failures, 20)
+
+
+@dataclass
+class Load:
+    name: str
+    # The size of its largest request or reply, which the budget may admit alone.
+    size: int
+    setup: Steps = field(default=list, kw_only=True)
+
+    def run(self, run: Run) -> None:
+        raise NotImplementedError
+
+
+@dataclass
+class Crowd(Load):
+    """A load of many clients."""
+
+    request: Requests
+    full_clients: int = 300
+    # Why the load cannot fill the budget, if it cannot.
+    stays_small: str = field(default="", kw_only=True)
+    use: ClassVar[str]
+
+    def request_of(self, client: int) -> Request:
+        return self.request if isinstance(self.request, Request) else self.request(client)
+
+    def count(self, run: Run) -> int:
+        """A small load asks for one and a half times the budget."""
+        if run.is_full:
+            return self.full_clients
+        return FEW_CLIENTS if self.stays_small else max(6, run.target.budget()["limit_bytes"][self.use] * 3 // 2 // self.size)
+
+    def connect_all(self, run: Run) -> list[Connection]:
+        def connect(client: int) -> Connection | None:
+            with contextlib.suppress(Refused):
+                return run.connect(self.request_of(client))
+            run.outcomes["not connected"] += 1
+            return None
+
+        with ThreadPoolExecutor(4) as pool:
+            return [it for it in pool.map(connect, range(self.count(run))) if it]
+
+
+@dataclass
+class Uploads(Crowd):
+    """Two thirds of the clients stall in the middle of a request, and half of those then leave. All others retry until they are served."""
+
+    use = "request"
+
+    def run(self, run: Run) -> None:
+        connections = self.connect_all(run)
+        resumed = threading.Event()
+        with ThreadPoolExecutor(len(connections)) as pool:
+            try:
+                for client, connection in enumerate(connections):
+                    pool.submit(self.upload, run, client, connection, resumed)
+                run.stall(self.use, not self.stays_small)
+            finally:
+                resumed.set()
+                for connection in connections[::3]:
+                    connection.interrupt()
+        assert run.outcomes["served"], "no upload was served"
+
+    def upload(self, run: Run, client: int, first: Connection, resumed: threading.Event) -> None:
+        request = self.request_of(client)
+        leaves, stalls = client % 3 == 0, client % 3 < 2
+        try:
+            with first:
+                data = memoryview(first.begin(request))
+                first.write(data[: len(data) // 2])
+                if stalls:
+                    resumed.wait()
+                if leaves:
+                    return
+                first.write(data[len(data) // 2 :])
+                first.receive()
+        except (Refused, Disconnected) as error:
+            if leaves:
+                return
+            # Only a client that has stalled may lose its connection.
+            if isinstance(error, Disconnected) and not stalls:
+                run.fail("a steady upload", error)
+                return
+            run.outcomes[type(error).__name__.lower()] += 1
+            resumed.wait()
+            self.retry(run, request)
+        except Exception as error:  # noqa: BLE001
+            # The timeout of a request that is never finished need not be retryable.
+            if not stalls or "408" not in str(error):
+                run.fail("an upload", error)
+        else:
+            run.outcomes["served"] += 1
+
+    def retry(self, run: Run, request: Request) -> None:
+        try:
+            run.target.call(run.listener.port, request)
+            run.outcomes["served"] += 1
+        except Exception as error:  # noqa: BLE001
+            run.fail("a repeated upload", error)
+
+
+@dataclass
+class SlowReaders(Crowd):
+    """Clients ask for large replies, and read nothing. In the end all but a few leave."""
+
+    # What makes the member send, if the request is a subscription.
+    publish: Callable[[int], Iterable[Request]] | None = field(default=None, kw_only=True)
+    use = "reply"
+
+    def run(self, run: Run) -> None:
+        if not self.publish and not self.stays_small:
+            reply = run.target.call(run.listener.port, self.request_of(0))
+            assert reply, "the reply is empty"
+        connections = self.connect_all(run)
+        with contextlib.ExitStack() as stack:
+            for client, connection in enumerate(connections):
+                stack.enter_context(connection)
+                connection.write(connection.begin(self.request_of(client)))
+            if self.publish:
+                for connection in connections:
+                    connection.receive()
+                for request in self.publish(len(connections)):
+                    run.target.call(run.listener.port, request)
+            run.stall(self.use, not self.stays_small)
+            # The first clients have got memory, and the last ones have waited or were refused.
+            for connection in connections[1:-2]:
+                connection.close()
+            if not self.publish:
+                for connection in [connections[0], *connections[-2:]]:
+                    self.resume(run, connection)
+
+    def resume(self, run: Run, connection: Connection) -> None:
+        try:
+            with connection:
+                connection.receive()
+            run.outcomes["served"] += 1
+        except (Refused, Disconnected) as error:
+            run.outcomes[type(error).__name__.lower()] += 1
+
+
+@dataclass
+class Largest(Load):
+    """One client sends the largest operation that the limits allow, which must succeed."""
+
+    steps: Steps
+    # The least size of the replies. A batch can succeed although some of its operations have failed.
+    returns: int = 0
+
+    def run(self, run: Run) -> None:
+        received = run.perform(self.steps)
+        assert received >= self.returns, f"the replies have only {received} bytes"
+        run.outcomes["served"] += 1
