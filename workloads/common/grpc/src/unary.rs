@@ -11,7 +11,7 @@ use axum::response::Response;
 use bytes::{Buf, Bytes, BytesMut};
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, stream};
-use http::header::{CONTENT_LENGTH, CONTENT_TYPE};
+use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
@@ -28,7 +28,7 @@ pub const PREFIX: usize = 5;
 
 /// Reads unary requests.
 pub struct Unary {
-    /// Bounds the requests whose message is incomplete.
+    /// Reserves each message before it is read.
     pub admission: Arc<Admission>,
     /// The largest message.
     pub max_request_bytes: usize,
@@ -77,11 +77,15 @@ impl Unary {
         usage: &ConnectionUsage,
         body: Body,
     ) -> Result<Bytes, ReadError> {
-        let read = timeout(BODY_TIMEOUT, self.message(usage, body)).await;
-        read.map_err(|_| too_slow())?
+        Ok(self.read_admitted(usage, body).await?.0)
     }
 
-    async fn message(&self, usage: &ConnectionUsage, mut body: Body) -> Result<Bytes, ReadError> {
+    /// Like [`Self::read_bytes`]. The message's memory stays reserved until the caller drops its admission.
+    pub async fn read_admitted(
+        &self,
+        usage: &ConnectionUsage,
+        mut body: Body,
+    ) -> Result<(Bytes, Admitted), ReadError> {
         self.complete(usage, &mut body, &mut BytesMut::new()).await
     }
 
@@ -98,33 +102,29 @@ impl Unary {
                 return Ok(None);
             }
         }
-        let read = timeout(BODY_TIMEOUT, self.complete(usage, body, buffer)).await;
-        read.map_err(|_| too_slow())?.map(Some)
+        let (message, _admitted) = self.complete(usage, body, buffer).await?;
+        if buffer.is_empty() {
+            // An idle stream must not keep the buffer of its largest message.
+            *buffer = BytesMut::new();
+        }
+        Ok(Some(message))
     }
 
     /// Reads until `buffer` begins with a whole message, and removes it.
-    async fn complete(
+    pub async fn complete(
         &self,
         usage: &ConnectionUsage,
         body: &mut Body,
         buffer: &mut BytesMut,
-    ) -> Result<Bytes, ReadError> {
-        let mut admitted = None;
-        loop {
-            if let Some((prefix, rest)) = buffer.split_first_chunk() {
-                let length = self.length(*prefix)?;
-                if rest.len() >= length {
-                    buffer.advance(PREFIX);
-                    return Ok(buffer.split_to(length).freeze());
-                }
-                if admitted.is_none() {
-                    admitted = Some(self.admit(usage, length)?);
-                }
-            }
-            if !read_frame(body, buffer).await {
-                return Err(Status::internal("the request ends before its message").into());
-            }
-        }
+    ) -> Result<(Bytes, Admitted), ReadError> {
+        fill(body, buffer, PREFIX).await?;
+        let length = self.length(*buffer.first_chunk().expect("the prefix was read"))?;
+        let admitted = (self.admission.admit_bytes(usage, length).await)
+            .map_err(|refusal| Status::resource_exhausted(refusal.problem.detail))?;
+        buffer.reserve((PREFIX + length).saturating_sub(buffer.len()));
+        fill(body, buffer, PREFIX + length).await?;
+        buffer.advance(PREFIX);
+        Ok((buffer.split_to(length).freeze(), admitted))
     }
 
     fn length(&self, [compressed, length @ ..]: [u8; PREFIX]) -> Result<usize, ReadError> {
@@ -136,14 +136,19 @@ impl Unary {
             _ => Err(ReadError::TooLong),
         }
     }
+}
 
-    fn admit(&self, usage: &ConnectionUsage, length: usize) -> Result<Admitted, Status> {
-        let length_header = HeaderMap::from_iter([(CONTENT_LENGTH, length.into())]);
-        let admitted =
-            self.admission
-                .admit(usage, &length_header, length, "body", "max-request-bytes");
-        admitted.map_err(|refusal| Status::resource_exhausted(refusal.problem.detail))
-    }
+/// Reads until `buffer` has at least `length` bytes, within [`BODY_TIMEOUT`].
+async fn fill(body: &mut Body, buffer: &mut BytesMut, length: usize) -> Result<(), Status> {
+    let read = async {
+        while buffer.len() < length {
+            if !read_frame(body, buffer).await {
+                return Err(Status::internal("the request ends before its message"));
+            }
+        }
+        Ok(())
+    };
+    timeout(BODY_TIMEOUT, read).await.map_err(|_| too_slow())?
 }
 
 /// Appends the body's next frame. False at its end.
@@ -276,8 +281,8 @@ mod tests {
         fn no_bytes_make_it_panic(length in 0_u8..20, rest in prop::collection::vec(any::<u8>(), 0..20)) {
             let (unary, held) = (unary(), ConnectionUsage::default());
             let body = Body::from([&[0, 0, 0, 0, length], &rest[..]].concat());
-            let read = unary.message(&held, body);
-            let read = futures::FutureExt::now_or_never(read).unwrap();
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
+            let read = runtime.unwrap().block_on(unary.read_bytes(&held, body));
             prop_assert!(read.is_err() || usize::from(length) <= rest.len().min(16));
         }
     }

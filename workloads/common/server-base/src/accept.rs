@@ -12,6 +12,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::task::TaskTracker;
 
+use crate::client_memory::{self, Exhausted, Reservation, Use};
 use crate::conn::{self, ClientAuth, Conn};
 use crate::refusals::{self, Cause};
 use crate::tls::Tls;
@@ -22,6 +23,9 @@ pub(crate) const MAX_OVERFLOW_CONNECTIONS: usize = 64;
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 /// How often a listener that has refused a connection checks whether it is still at its limit.
 const LIMIT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A connection's place within the listener's limit, and its memory.
+type Permit = (OwnedSemaphorePermit, Reservation);
 
 /// A listener's accept loop and its configuration.
 pub struct Acceptor {
@@ -35,6 +39,8 @@ pub struct Acceptor {
     pub client_auth: ClientAuth,
     /// The limit on concurrent connections.
     pub max_connections: usize,
+    /// The memory for clients that each connection reserves. One that does not fit is over the limit.
+    pub connection_bytes: usize,
     /// Whether a few connections over the limit are served with [`Incoming::is_over_limit`] set. All others are closed.
     pub serves_overflow: bool,
     /// The idle time before TCP keepalive probes start. Without them, a peer that vanishes counts against the limit forever,
@@ -70,6 +76,7 @@ impl Acceptor {
             tls,
             client_auth: ClientAuth::Disabled,
             max_connections,
+            connection_bytes: 0,
             serves_overflow: false,
             keepalive: None,
             on_over_limit: None,
@@ -106,7 +113,7 @@ impl Acceptor {
     async fn accept_until(
         self,
         stop: impl Future<Output = ()>,
-        mut spawn: impl FnMut(&TaskTracker, Incoming, OwnedSemaphorePermit),
+        mut spawn: impl FnMut(&TaskTracker, Incoming, Permit),
     ) -> TaskTracker {
         let within_limit = Arc::new(Semaphore::new(self.max_connections));
         let overflow = Arc::new(Semaphore::new(match self.serves_overflow {
@@ -121,19 +128,25 @@ impl Acceptor {
                 incoming = self.accept() => incoming,
                 // A refused client may back off for minutes, while the next would be refused too.
                 () = async { tokio::time::sleep(LIMIT_CHECK_INTERVAL).await }, if is_refusing => {
-                    is_refusing = within_limit.available_permits() == 0;
+                    is_refusing = within_limit.available_permits() == 0 || self.reserve().is_err();
                     if is_refusing {
                         refusals::prolong(Cause::ConnectionLimit);
                     }
                     continue;
                 }
             };
-            if let Ok(permit) = Arc::clone(&within_limit).try_acquire_owned() {
-                spawn(&tasks, incoming, permit);
-                continue;
+            match (
+                Arc::clone(&within_limit).try_acquire_owned(),
+                self.reserve(),
+            ) {
+                (Ok(permit), Ok(reservation)) => {
+                    spawn(&tasks, incoming, (permit, reservation));
+                    continue;
+                }
+                (Ok(_), Err(exhausted)) => exhausted.record(),
+                (Err(_), _) => record_over_limit(self.name, self.max_connections),
             }
             is_refusing = true;
-            record_over_limit(self.name, self.max_connections);
             if let Some(count) = &self.on_over_limit {
                 count();
             }
@@ -142,7 +155,7 @@ impl Acceptor {
                     is_over_limit: true,
                     ..incoming
                 };
-                spawn(&tasks, incoming, permit);
+                spawn(&tasks, incoming, (permit, Reservation::default()));
                 // Let the task send its error, or a burst of connections would use up the overflow.
                 tokio::task::yield_now().await;
             } else if self.on_over_limit.is_none() {
@@ -151,6 +164,10 @@ impl Acceptor {
         }
         tasks.close();
         tasks
+    }
+
+    fn reserve(&self) -> Result<Reservation, Exhausted> {
+        client_memory::global().try_reserve(Use::Connection, self.connection_bytes)
     }
 
     /// Waits for the next connection. Cancel-safe.
@@ -194,7 +211,7 @@ pub fn record_over_limit(listener: &str, limit: usize) {
 impl Incoming {
     /// Holds `permit` until the connection ends, and logs its error. An async block around the connection's future would double
     /// its size.
-    fn on_end(&self, permit: OwnedSemaphorePermit) -> impl FnOnce(io::Result<()>) + use<> {
+    fn on_end(&self, permit: Permit) -> impl FnOnce(io::Result<()>) + use<> {
         let (listener, from) = (self.listener, self.from);
         move |ended| {
             drop(permit);

@@ -84,7 +84,7 @@ pub fn load_from<S: Settings>(
     for arg in settings(&command) {
         let id = arg.get_id().as_str();
         let variable = || {
-            let value = ids(arg).find_map(|id| given(environment, &id));
+            let value = given(environment, id);
             value.map(|value| (value, "environment"))
         };
         let key = || file.get(id).map(|value| (value.into(), "file"));
@@ -149,14 +149,6 @@ fn settings(command: &Command) -> impl Iterator<Item = &Arg> {
     command
         .get_arguments()
         .filter(|arg| !matches!(arg.get_id().as_str(), CONFIG | PRINT | "help" | "version"))
-}
-
-/// A setting's field name, then its former names. A `visible_alias` keeps a renamed setting's old flag, variable and file key.
-fn ids(arg: &Arg) -> impl Iterator<Item = String> {
-    let aliases = arg.get_visible_aliases().unwrap_or_default();
-    std::iter::once(arg.get_id().as_str())
-        .chain(aliases)
-        .map(|name| name.replace('-', "_"))
 }
 
 /// Reads a setting's environment variable. An empty one counts as unset, since manifests often contain such lines.

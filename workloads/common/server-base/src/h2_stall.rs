@@ -11,6 +11,8 @@ use std::time::Duration;
 use hyper::body::{Body, Bytes, Frame, SizeHint};
 use tokio::time::Instant;
 
+use crate::write_timeout::{STALL_CHECKS, is_stalled};
+
 /// Tracks the in-flight responses of one connection.
 #[derive(Clone, Debug, Default)]
 pub struct StallDetector(Arc<Mutex<InFlight>>);
@@ -42,14 +44,14 @@ impl StallDetector {
         }
     }
 
-    /// Completes when some response has waited `timeout` for the client.
+    /// Completes when some response has waited too long for the client: at most `timeout`.
     pub async fn stalled(&self, timeout: Duration) {
         loop {
-            tokio::time::sleep(timeout / 4).await;
+            tokio::time::sleep(timeout / STALL_CHECKS).await;
             let now = Instant::now();
             let in_flight = self.lock();
             let mut waiting = in_flight.waiting.values();
-            if waiting.any(|since| now.duration_since(*since) >= timeout) {
+            if waiting.any(|since| is_stalled(now.duration_since(*since), timeout)) {
                 return;
             }
         }

@@ -14,7 +14,7 @@ use crate::http::origin_policy::OriginPolicy;
 use crate::http::problem::ErrorFormat;
 use crate::metrics::Registry;
 use crate::patterns::Patterns;
-use crate::serve::{ConnectionMetrics, Server};
+use crate::serve::{CONNECTION_BYTES, ConnectionMetrics, Server};
 use crate::tls::{Tls, register_expiry_metric};
 
 pub use crate::serve::{HttpListener, Plaintext};
@@ -56,11 +56,12 @@ impl HttpListeners {
 
     /// Serves a listener for peers or the operator until shutdown.
     pub fn serve(&self, config: HttpListener) {
-        self.serve_with(config, self.tls.clone(), false, None);
+        let server = self.server(config, self.tls.clone());
+        self.tasks.spawn(server.run(self.stop.clone()));
     }
 
-    /// Like `serve`, with the listener's own TLS settings. `is_low_memory` is for a process with a
-    /// strict memory budget: request headers are then limited to 16 KiB.
+    /// Serves a listener for clients, with its own TLS settings. `is_low_memory` is for a process
+    /// with a strict memory budget: request headers are then limited to 16 KiB.
     pub fn serve_with(
         &self,
         config: HttpListener,
@@ -70,6 +71,7 @@ impl HttpListeners {
     ) {
         let server = Server {
             is_low_memory,
+            connection_bytes: CONNECTION_BYTES / if is_low_memory { 2 } else { 1 },
             error_format,
             ..self.server(config, tls)
         };
@@ -111,6 +113,7 @@ impl HttpListeners {
             config,
             tls,
             is_low_memory: false,
+            connection_bytes: 0,
             error_format: None,
             connections: self.connections.clone(),
             requests: self.requests.clone(),

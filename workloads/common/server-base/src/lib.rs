@@ -4,6 +4,7 @@
 pub mod accept;
 pub mod address;
 pub mod auth;
+pub mod client_memory;
 pub mod client_tls;
 pub mod config;
 pub mod conn;

@@ -10,7 +10,7 @@ pub use quorate_telemetry::metrics::Registry;
 pub use registrar::{Registrar, register};
 pub use table::{Row, Table};
 
-/// Creates a registry with the metrics of every process: build info, resident memory and refusals.
+/// Creates a registry with the metrics of every process: build info, resident memory, refusals and the memory for clients.
 pub fn registry(kind: &str, version: &str) -> Result<Registry, prometheus::Error> {
     let registry = Registry::new();
     let build = IntGaugeVec::new(
@@ -24,6 +24,7 @@ pub fn registry(kind: &str, version: &str) -> Result<Registry, prometheus::Error
     registry.register(Box::new(build))?;
     registry.register(Box::new(ResidentMemory::new()?))?;
     crate::refusals::register_metrics(&registry)?;
+    crate::client_memory::register_metrics(&registry)?;
     Ok(registry)
 }
 

@@ -28,7 +28,7 @@ pub fn record(cause: Cause, detail: impl Display) {
 pub fn record_many(cause: Cause, count: u64, detail: impl Display) {
     let state = REFUSALS.of(cause);
     state.count.inc_by(count);
-    if cause.class() == RefusalClass::Server {
+    if cause.class() == RefusalClass::Server || cause == Cause::Denied {
         state.streak().refuse(Instant::now(), &detail);
     }
 }
@@ -49,10 +49,18 @@ pub fn is_recent(cause: Cause) -> bool {
     REFUSALS.of(cause).streak().is_active(Instant::now())
 }
 
+/// Whether clients keep being refused for their credentials. It is not part of [`problem`], because most clients report that
+/// themselves.
+pub fn denials_last() -> bool {
+    let streak = REFUSALS.of(Cause::Denied).streak();
+    streak.lasting(Instant::now()).is_some()
+}
+
 /// The problem for `/status`, which names every cause that lasts.
 pub fn problem() -> Option<MemberProblem> {
     let now = Instant::now();
-    let lasting = Cause::ALL.iter().filter_map(|cause| {
+    let causes = Cause::ALL.iter().filter(|cause| **cause != Cause::Denied);
+    let lasting = causes.filter_map(|cause| {
         let streak = REFUSALS.of(*cause).streak();
         let detail = streak.lasting(now)?;
         Some(format!("requests are refused ({}): {detail}", cause.name()))

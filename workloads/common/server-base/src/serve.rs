@@ -49,6 +49,14 @@ const PING_INTERVAL: Duration = Duration::from_secs(20);
 pub const WRITE_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 30 });
 /// HTTP/2 header list limit, large enough for fully percent-encoded keys.
 const MAX_HEAD_BYTES: u32 = 128 << 10;
+/// The limit on an HTTP/1 connection's read buffer, and so on its request headers.
+const MAX_BUFFER_BYTES: usize = MAX_HEAD_BYTES as usize;
+/// What a client can send on an HTTP/2 stream before its request is admitted. It also bounds a stream's send buffer.
+pub(crate) const STREAM_WINDOW: u32 = 64 << 10;
+/// The receive window that the streams of an HTTP/2 connection share.
+pub(crate) const CONNECTION_WINDOW: u32 = 1 << 20;
+/// The memory that a client's connection reserves for its TLS and HTTP state.
+pub const CONNECTION_BYTES: usize = 32 << 10;
 /// Concurrent streams per HTTP/2 connection.
 const MAX_STREAMS: u32 = 256;
 /// Streams that may be reset before they are accepted; more close the connection. A proxy exceeds
@@ -84,6 +92,8 @@ pub struct Server {
     pub tls: Option<Arc<Tls>>,
     /// Whether connections use small buffers, which limits request headers to 16 KiB.
     pub is_low_memory: bool,
+    /// The memory for clients that each connection reserves.
+    pub connection_bytes: usize,
     /// The form of errors, if it is not problem details.
     pub error_format: Option<ErrorFormat>,
     /// Counts connections.
@@ -127,12 +137,16 @@ pub fn protocols<E>(executor: E, is_low_memory: bool) -> auto::Builder<E> {
     builder
         .http1()
         .timer(TokioTimer::new())
+        .max_buf_size(MAX_BUFFER_BYTES)
         .header_read_timeout(HEADER_TIMEOUT);
     builder
         .http2()
         .timer(TokioTimer::new())
         .keep_alive_interval(PING_INTERVAL)
         .max_header_list_size(MAX_HEAD_BYTES)
+        .initial_stream_window_size(STREAM_WINDOW)
+        .initial_connection_window_size(CONNECTION_WINDOW)
+        .max_send_buf_size(STREAM_WINDOW as usize)
         .max_pending_accept_reset_streams(MAX_PENDING_RESETS)
         .max_concurrent_streams(MAX_STREAMS);
     if is_low_memory {
@@ -168,6 +182,7 @@ impl Server {
         let has_tls = self.tls.is_some();
         let acceptor = Acceptor {
             client_auth: self.config.client_auth,
+            connection_bytes: self.connection_bytes,
             serves_overflow: true,
             on_over_limit: Some(Box::new(move || {
                 refused.with_label_values(&[name, "limit"]).inc()
@@ -355,7 +370,7 @@ async fn guard_request(State(guard): State<Arc<Guard>>, request: Request, next: 
 fn refuse(limit: usize) -> axum::routing::MethodRouter {
     axum::routing::any(move || async move {
         let detail = format!(
-            "This member already has {limit} connections. Close some, use another member, or raise max-connections (and its limit of open files)."
+            "This member already has {limit} connections, or as many as fit its memory. Close some, use another member, or raise max-connections (and its limit of open files) or the memory request."
         );
         let refusal = ApiError::new(
             StatusCode::SERVICE_UNAVAILABLE,

@@ -7,14 +7,31 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::time::{Sleep, sleep};
+use tokio::time::{Instant, Sleep, sleep};
 
-/// A connection whose writes fail with `TimedOut` after making no progress for `timeout`.
+use crate::client_memory::{self, Use};
+use crate::refusals::{self, Cause};
+
+/// The timeout while other clients are refused, or wait for the memory that a stalled response holds.
+const CONTENDED_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How many times a waiting response is checked within its timeout.
+pub(crate) const STALL_CHECKS: u32 = 6;
+
+/// Whether a client that has read nothing for `waited` is to be disconnected.
+pub(crate) fn is_stalled(waited: Duration, timeout: Duration) -> bool {
+    let is_contended = || {
+        client_memory::global().is_contended(Use::Reply) || refusals::is_recent(Cause::Overloaded)
+    };
+    waited >= timeout || (waited >= CONTENDED_WRITE_TIMEOUT && is_contended())
+}
+
+/// A connection whose writes fail with `TimedOut` after making no progress for `timeout`, or sooner if memory is short.
 #[derive(Debug)]
 pub struct WriteTimeout<C> {
     conn: C,
     timeout: Duration,
-    stalled: Option<Pin<Box<Sleep>>>,
+    /// When the pending write began to wait, and the timer of its next check.
+    stalled: Option<(Instant, Pin<Box<Sleep>>)>,
 }
 
 impl<C> WriteTimeout<C> {
@@ -37,12 +54,16 @@ impl<C> WriteTimeout<C> {
             self.stalled = None;
             return written;
         }
-        let timeout = self.timeout;
-        let stalled = self.stalled.get_or_insert_with(|| Box::pin(sleep(timeout)));
-        stalled
-            .as_mut()
-            .poll(cx)
-            .map(|()| Err(io::ErrorKind::TimedOut.into()))
+        let interval = self.timeout / STALL_CHECKS;
+        let begin = || (Instant::now(), Box::pin(sleep(interval)));
+        let (since, check) = self.stalled.get_or_insert_with(begin);
+        while check.as_mut().poll(cx).is_ready() {
+            if is_stalled(since.elapsed(), self.timeout) {
+                return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
+            }
+            check.as_mut().reset(Instant::now() + interval);
+        }
+        Poll::Pending
     }
 }
 

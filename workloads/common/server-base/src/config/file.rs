@@ -62,16 +62,12 @@ fn read_map(
         }
     };
     let ids: BTreeMap<String, &str> = settings(command)
-        .flat_map(|arg| {
-            super::ids(arg).map(|id| (SettingNames::of(&id).key, arg.get_id().as_str()))
-        })
+        .map(|arg| arg.get_id().as_str())
+        .map(|id| (SettingNames::of(id).key, id))
         .collect();
     let mut known = Values::new();
     for (key, value) in values {
         match ids.get(&key) {
-            Some(id) if value.is_some() && known.contains_key(*id) => {
-                errors.add(id, "is in the file under two names; remove the old one");
-            }
             Some(id) => known.extend(value.map(|value| ((*id).to_owned(), value))),
             None if unknown == UnknownKeys::Ignore => {}
             None => errors.add(

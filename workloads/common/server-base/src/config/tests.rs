@@ -18,7 +18,7 @@ struct Sample {
     #[arg(long, default_value_t = 7070)]
     client_port: u16,
     /// How long it waits.
-    #[arg(long, visible_alias = "beat-ms", default_value_t = 100)]
+    #[arg(long, default_value_t = 100)]
     heartbeat_interval_ms: u64,
     /// Certificates.
     #[arg(long)]
@@ -108,23 +108,6 @@ fn the_file_of_defaults_yields_to_the_settings_file_and_may_have_later_keys() {
         panic!("nothing is to be printed");
     };
     assert_eq!((sample.name.as_str(), sample.client_port), ("file", 1));
-}
-
-#[test]
-fn an_alias_works_as_flag_variable_and_file_key() {
-    let interval = |flags: &[&str], environment: &[(&str, &str)], text: &str| {
-        sample(flags, environment, &format!("name: a\n{text}")).heartbeat_interval_ms
-    };
-    let (old, new) = (
-        ("QUORATE_BEAT_MS", "2"),
-        ("QUORATE_HEARTBEAT_INTERVAL_MS", "4"),
-    );
-    assert_eq!(interval(&["--beat-ms=1"], &[], ""), 1);
-    assert_eq!(interval(&[], &[old], ""), 2);
-    assert_eq!(interval(&[], &[], "beatMs: 3"), 3);
-    assert_eq!(interval(&[], &[old, new], ""), 4);
-    let found = errors_of(&[], &[], "name: a\nbeatMs: 3\nheartbeatIntervalMs: 5");
-    assert!(found[0].contains("under two names"), "{found:?}");
 }
 
 #[test]

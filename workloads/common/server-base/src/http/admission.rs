@@ -1,10 +1,11 @@
-//! HTTP admission control: bounds the number and total size of in-flight requests and responses.
+//! HTTP admission control: reserves the memory of requests and responses, within the limits of the listener and the connection.
 
 use std::convert::Infallible;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::FromRequestParts;
@@ -16,6 +17,16 @@ use http_body::{Frame, SizeHint};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::problem::{ApiError, busy, too_large};
+use crate::client_memory::{self, ClientMemory, Exhausted, Reservation, SMALL_BYTES, Use};
+use crate::serve::{CONNECTION_WINDOW, STREAM_WINDOW};
+
+/// How long a request waits for memory before it is refused.
+const MAX_WAIT: Duration = Duration::from_secs(5);
+/// The unread bodies of one connection's waiting requests. With more, they would fill its HTTP/2
+/// window, and an admitted request could not be read.
+const MAX_WAITING_BYTES: usize = (CONNECTION_WINDOW - 2 * STREAM_WINDOW) as usize;
+/// A response of at most this size fits the buffer that its connection has reserved.
+const UNCOUNTED_BYTES: usize = 4096;
 
 /// Larger responses are sent in chunks of this size.
 const CHUNK_BYTES: usize = 64 << 10;
@@ -29,19 +40,30 @@ pub struct Admission {
     requests: ResourceLimit,
     bytes: ResourceLimit,
     responses: ResourceLimit,
+    waiting: ResourceLimit,
+    memory: ClientMemory,
 }
 
 /// An admitted request. Dropping it releases its budget.
 #[derive(Debug)]
 pub struct Admitted {
-    _request: Reservation,
-    bytes: Reservation,
+    _request: Share,
+    bytes: Share,
+    memory: Reservation,
 }
 
 impl Admission {
-    /// Allows `requests` concurrent requests with `bytes` in total, and another `bytes` for responses.
+    /// Allows `requests` concurrent requests with `bytes` in total, and another `bytes` for responses, as far as the process's
+    /// memory for clients has room.
     pub fn new(requests: usize, bytes: usize) -> Self {
         Self {
+            memory: client_memory::global().clone(),
+            waiting: ResourceLimit {
+                per_connection: MAX_WAITING_BYTES,
+                ..ResourceLimit::new("waiting requests", Semaphore::MAX_PERMITS, |usage| {
+                    &usage.waiting
+                })
+            },
             requests: ResourceLimit::new("max-pending-requests", requests, |usage| &usage.requests),
             bytes: ResourceLimit::new("max-pending-bytes", bytes, |usage| &usage.bytes),
             responses: ResourceLimit::new("max-pending-bytes of responses", bytes, |usage| {
@@ -51,7 +73,8 @@ impl Admission {
     }
 
     /// Admits a request before its body is read. Reserves its `Content-Length`, or `limit` if it has none.
-    pub fn admit(
+    /// Waits a few seconds for memory.
+    pub async fn admit(
         &self,
         usage: &ConnectionUsage,
         headers: &HeaderMap,
@@ -67,23 +90,81 @@ impl Admission {
             return Err(too_large(field, limit_name, limit));
         }
         let need = length.and_then(|length| usize::try_from(length).ok());
+        self.admit_bytes(usage, need.unwrap_or(limit)).await
+    }
+
+    /// Like [`Self::admit`], for a request whose length is known and allowed.
+    pub async fn admit_bytes(
+        &self,
+        usage: &ConnectionUsage,
+        length: usize,
+    ) -> Result<Admitted, ApiError> {
+        let memory = match self.try_reserve(length) {
+            Ok(memory) => memory,
+            Err(exhausted) => Box::pin(self.wait(usage, length, exhausted)).await?,
+        };
         Ok(Admitted {
             _request: self.requests.take(usage, 1)?,
-            bytes: self.bytes.take(usage, need.unwrap_or(limit))?,
+            bytes: self.bytes.take(usage, length)?,
+            memory,
         })
     }
 
-    /// Builds a response body. A large one counts against the budget until it is sent, so that slow readers cannot exhaust
-    /// memory. It is chunked, because data already handed to hyper is no longer counted.
+    /// A small response is never refused, because its request may have changed data. So there must be room for it first.
+    fn try_reserve(&self, length: usize) -> Result<Reservation, Exhausted> {
+        if !self.memory.has_room(Use::Reply) {
+            self.memory.try_reserve(Use::Reply, UNCOUNTED_BYTES)?;
+        }
+        self.memory.try_reserve(Use::Request, length)
+    }
+
+    async fn wait(
+        &self,
+        usage: &ConnectionUsage,
+        length: usize,
+        exhausted: Exhausted,
+    ) -> Result<Reservation, ApiError> {
+        // The start of the body arrives meanwhile, and stays in the connection's buffers.
+        let buffered = length.clamp(UNCOUNTED_BYTES, STREAM_WINDOW as usize);
+        let _share = self.waiting.take(usage, buffered).map_err(|_| exhausted)?;
+        // Waiting requests leave a quarter of that memory to new connections.
+        if self.memory.used(Use::Connection) > self.memory.limit(Use::Connection) / 4 * 3 {
+            return Err(exhausted.into());
+        }
+        let _buffers = self.memory.charge(Use::Connection, buffered);
+        let reserved = tokio::time::timeout(MAX_WAIT, async {
+            drop(self.memory.reserve(Use::Reply, UNCOUNTED_BYTES).await);
+            self.memory.reserve(Use::Request, length).await
+        });
+        Ok(reserved.await.map_err(|_| exhausted)?)
+    }
+
+    /// Builds a response body, which counts until it is sent, so that slow readers cannot exhaust memory. Only a large one can
+    /// be refused.
     pub fn response_body(&self, usage: &ConnectionUsage, bytes: Bytes) -> Result<Body, ApiError> {
-        if bytes.len() <= CHUNK_BYTES {
+        let length = bytes.len();
+        if length <= UNCOUNTED_BYTES {
             return Ok(bytes.into());
         }
-        let part = self.responses.take(usage, bytes.len())?;
+        if length <= SMALL_BYTES {
+            return Ok(self.memory.charge(Use::Reply, length).attach(bytes).into());
+        }
+        let share = self.responses.take(usage, length)?;
+        let reservation = self.memory.try_reserve(Use::Reply, length)?;
         Ok(Body::new(ChunkedBody {
-            rest: bytes,
-            _reservation: part,
+            rest: reservation.attach(bytes),
+            _share: Some(share),
         }))
+    }
+
+    /// Builds the body of a response whose memory was reserved before it was encoded.
+    pub fn reserved_body(bytes: Bytes, mut reservation: Reservation) -> Body {
+        reservation.shrink_to(bytes.len());
+        reservation.grow(bytes.len() - reservation.bytes());
+        Body::new(ChunkedBody {
+            rest: reservation.attach(bytes),
+            _share: None,
+        })
     }
 }
 
@@ -96,6 +177,7 @@ struct UsageCounters {
     requests: AtomicUsize,
     bytes: AtomicUsize,
     responses: AtomicUsize,
+    waiting: AtomicUsize,
 }
 
 impl<S: Send + Sync> FromRequestParts<S> for ConnectionUsage {
@@ -115,9 +197,9 @@ struct ResourceLimit {
     counter: fn(&UsageCounters) -> &AtomicUsize,
 }
 
-/// A reserved amount of a budget, released on drop.
+/// A used amount of a limit, released on drop.
 #[derive(Debug)]
-struct Reservation {
+struct Share {
     permit: OwnedSemaphorePermit,
     usage: ConnectionUsage,
     counter: fn(&UsageCounters) -> &AtomicUsize,
@@ -133,7 +215,7 @@ impl ResourceLimit {
         }
     }
 
-    fn take(&self, usage: &ConnectionUsage, need: usize) -> Result<Reservation, ApiError> {
+    fn take(&self, usage: &ConnectionUsage, need: usize) -> Result<Share, ApiError> {
         let own = (self.counter)(&usage.0);
         let fits =
             |had: usize| (had == 0 || had + need <= self.per_connection).then_some(had + need);
@@ -145,7 +227,7 @@ impl ResourceLimit {
         })?;
         let permits = u32::try_from(need).unwrap_or(u32::MAX);
         match self.total.clone().try_acquire_many_owned(permits) {
-            Ok(permit) => Ok(Reservation {
+            Ok(permit) => Ok(Share {
                 permit,
                 usage: usage.clone(),
                 counter: self.counter,
@@ -158,7 +240,7 @@ impl ResourceLimit {
     }
 }
 
-impl Reservation {
+impl Share {
     fn shrink(&mut self, to: usize) {
         let over = self.permit.num_permits().saturating_sub(to);
         if let Some(over) = self.permit.split(over) {
@@ -167,16 +249,16 @@ impl Reservation {
     }
 }
 
-impl Drop for Reservation {
+impl Drop for Share {
     fn drop(&mut self) {
         (self.counter)(&self.usage.0).fetch_sub(self.permit.num_permits(), SeqCst);
     }
 }
 
-/// A response body that is sent in chunks and holds its reservation.
+/// A response body that is sent in chunks, so that a slow reader can be told from a stalled one.
 struct ChunkedBody {
     rest: Bytes,
-    _reservation: Reservation,
+    _share: Option<Share>,
 }
 
 impl http_body::Body for ChunkedBody {
@@ -205,119 +287,9 @@ impl Admitted {
     /// Shrinks the reservation to the actual body length.
     pub fn shrink(&mut self, length: usize) {
         self.bytes.shrink(length);
+        self.memory.shrink_to(length);
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use http::HeaderValue;
-
-    use super::*;
-
-    fn of_length(length: &'static str) -> HeaderMap {
-        HeaderMap::from_iter([(CONTENT_LENGTH, HeaderValue::from_static(length))])
-    }
-
-    #[test]
-    fn requests_over_the_limits_are_rejected() {
-        let admission = Admission::new(2, 10);
-        // Each on a connection of its own.
-        let admit = |headers: HeaderMap| {
-            admission.admit(
-                &ConnectionUsage::default(),
-                &headers,
-                6,
-                "body",
-                "max-value-bytes",
-            )
-        };
-        let status = |result: Result<Admitted, ApiError>| {
-            result.map(|_| ()).map_err(|refusal| refusal.problem.status)
-        };
-        assert_eq!(status(admit(of_length("7"))), Err(413));
-        assert_eq!(
-            status(admit(of_length("99999999999999999999"))),
-            Ok(()),
-            "an unparsable length is left to hyper"
-        );
-        let mut first = admit(HeaderMap::new()).unwrap();
-        assert_eq!(
-            status(admit(of_length("5"))),
-            Err(429),
-            "without a length the limit is reserved"
-        );
-        first.shrink(1);
-        let second = admit(of_length("5")).unwrap();
-        assert_eq!(
-            status(admit(of_length("0"))),
-            Err(429),
-            "two requests at a time"
-        );
-        drop(second);
-        assert_eq!(status(admit(of_length("5"))), Ok(()));
-    }
-
-    #[tokio::test]
-    async fn large_response_counts_until_it_is_sent() {
-        let admission = Admission::new(1, 300_000);
-        let response = |bytes| admission.response_body(&ConnectionUsage::default(), bytes);
-        let large = Bytes::from((0..200_000u32).map(|at| at as u8).collect::<Vec<_>>());
-        let body = response(large.clone()).unwrap();
-        assert_eq!(response(large.clone()).unwrap_err().problem.status, 429);
-        assert!(response(Bytes::from_static(b"small")).is_ok());
-        assert_eq!(axum::body::to_bytes(body, usize::MAX).await.unwrap(), large);
-        assert!(response(large).is_ok());
-    }
-
-    #[test]
-    fn one_connection_cannot_exceed_its_share() {
-        let admission = Admission::new(16, 8 << 20);
-        let admit = |usage: &ConnectionUsage, length| {
-            admission.admit(
-                usage,
-                &of_length(length),
-                8 << 20,
-                "body",
-                "max-value-bytes",
-            )
-        };
-        let (one, other) = (ConnectionUsage::default(), ConnectionUsage::default());
-        // One request of any size is admitted, and uses up the connection's part of the limit.
-        let large = admit(&one, "4194304").unwrap();
-        let refusal = admit(&one, "1").unwrap_err();
-        assert_eq!(refusal.problem.status, 429);
-        assert!(
-            refusal
-                .problem
-                .detail
-                .contains("max-pending-bytes (1048576)"),
-            "{refusal:?}"
-        );
-        let mut second = admit(&other, "1048576").unwrap();
-        assert!(admit(&other, "1").is_err());
-        second.shrink(10);
-        let third = admit(&other, "1048566").unwrap();
-        let refusal = admit(&other, "0").unwrap_err();
-        assert!(
-            refusal.problem.detail.contains("max-pending-requests (2)"),
-            "{refusal:?}"
-        );
-        drop((large, second, third));
-        assert!(admit(&one, "1048576").is_ok() && admit(&other, "1048576").is_ok());
-        // Unread responses do not block requests.
-        let responses: Vec<_> = (0..8)
-            .map(|_| {
-                admission
-                    .response_body(&ConnectionUsage::default(), vec![0; 1 << 20].into())
-                    .unwrap()
-            })
-            .collect();
-        assert!(
-            admission
-                .response_body(&other, vec![0; 1 << 20].into())
-                .is_err()
-        );
-        assert!(admit(&other, "8388608").is_ok());
-        drop(responses);
-    }
-}
+mod tests;

@@ -6,7 +6,9 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::extract::Request;
 use bytes::Bytes;
+use futures::StreamExt;
 use http::header::CONTENT_TYPE;
+use http_body::Body as _;
 use serde::Deserializer;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Deserialize, DeserializeOwned, MapAccess, Visitor};
@@ -23,20 +25,24 @@ pub async fn read(
     limit: usize,
     limit_name: &str,
 ) -> Result<Bytes, ApiError> {
-    match tokio::time::timeout(timeout, axum::body::to_bytes(body, limit)).await {
-        Ok(Ok(bytes)) => Ok(bytes),
-        Ok(Err(error)) if is_too_long(&error) => Err(too_large(BODY, limit_name, limit)),
-        Ok(Err(error)) => Err(bad_request(
-            BODY,
-            format!("The body cannot be read: {error}."),
-        )),
-        Err(_) => Err(slow_body()),
-    }
+    let read = tokio::time::timeout(timeout, read_whole(body, limit, limit_name)).await;
+    read.map_err(|_| slow_body())?
 }
 
-fn is_too_long(error: &axum::Error) -> bool {
-    std::error::Error::source(error)
-        .is_some_and(|source| source.is::<http_body_util::LengthLimitError>())
+/// Copies each frame into one buffer. Joining the frames at the end would take twice the reserved memory.
+async fn read_whole(body: Body, limit: usize, limit_name: &str) -> Result<Bytes, ApiError> {
+    let length = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
+    let mut bytes = Vec::with_capacity(length.min(limit));
+    let mut frames = body.into_data_stream();
+    while let Some(frame) = frames.next().await {
+        let frame = frame
+            .map_err(|error| bad_request(BODY, format!("The body cannot be read: {error}.")))?;
+        if bytes.len() + frame.len() > limit {
+            return Err(too_large(BODY, limit_name, limit));
+        }
+        bytes.extend_from_slice(&frame);
+    }
+    Ok(bytes.into_boxed_slice().into())
 }
 
 /// Reads a JSON object from a request. It requires `application/json`, which a web page cannot send cross-origin without a

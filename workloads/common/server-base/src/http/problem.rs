@@ -171,6 +171,12 @@ pub fn busy(what: &str) -> ApiError {
         .cause(Cause::Overloaded)
 }
 
+impl From<crate::client_memory::Exhausted> for ApiError {
+    fn from(exhausted: crate::client_memory::Exhausted) -> Self {
+        busy(&exhausted.to_string())
+    }
+}
+
 /// 500: should not happen.
 pub fn internal(detail: impl Into<String>) -> ApiError {
     ApiError::new(

@@ -29,6 +29,7 @@ async fn start(
         routes,
     };
     let server = Server {
+        connection_bytes: 0,
         config,
         tls: None,
         is_low_memory: false,
