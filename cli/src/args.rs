@@ -105,7 +105,7 @@ pub(crate) enum Command {
     ///
     /// For a cache this is the number of shards (`spec.shards`), not the replicas per shard. For the other kinds it is the
     /// number of members.
-    #[command(after_help = "Example:\n  quorate scale KIND/NAME --members 5")]
+    #[command(after_help = "Example:\n  quorate scale KIND/NAME --replicas 5")]
     Scale(ScaleArgs),
     /// Shows, controls, restarts or undoes a rollout.
     #[command(
@@ -127,7 +127,6 @@ pub(crate) enum Command {
     Logs(LogsArgs),
     /// Manages Kafka topics, records, ACLs and consumer groups.
     #[command(
-        visible_alias = "log",
         after_help = "Examples:\n  quorate kafka topics\n  quorate kafka tail greetings -f\n  seq 1000 | quorate kafka produce numbers\n  quorate kafka lag readers\n  quorate kafka create-topic orders --partitions 6 -c retention.ms=7d\n  quorate kafka create-acl shop --topic orders --operation read,write\n  quorate kafka reset-offsets readers --to-earliest"
     )]
     Kafka(KafkaArgs),
@@ -395,12 +394,7 @@ pub(crate) struct ScaleArgs {
     /// The resource's name, unless given as KIND/NAME.
     pub name: Option<String>,
     /// The new size: shards for a cache, members for the other kinds.
-    #[arg(
-        long,
-        visible_alias = "members",
-        value_name = "N",
-        allow_negative_numbers = true
-    )]
+    #[arg(long, value_name = "N", allow_negative_numbers = true)]
     pub replicas: i64,
 }
 

@@ -45,7 +45,6 @@ pub(crate) fn with_groups(command: Command) -> Command {
 fn entry(command: &Command) -> Command {
     Command::new(format!("{:<10}", command.get_name()))
         .about(command.get_about().cloned().unwrap_or_default())
-        .visible_aliases(command.get_visible_aliases().map(str::to_owned))
 }
 
 #[cfg(test)]

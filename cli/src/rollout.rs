@@ -98,7 +98,7 @@ fn has_acted(command: RolloutVerb, before: &Value, status: &Value) -> bool {
     match command {
         RolloutVerb::Promote | RolloutVerb::Retry => is_new_phase,
         // An abort stays valid through later phases, until the rollout ends or is replaced.
-        RolloutVerb::Abort if differs("begun") => true,
+        RolloutVerb::Abort if differs("startedAt") => true,
         // Without a revision to roll back to, the operator pauses.
         RolloutVerb::Abort if status["stable"].is_null() => {
             is_new_phase && progress["phase"] == "Paused"
@@ -116,7 +116,7 @@ mod tests {
     #[test]
     fn a_command_waits_for_its_own_result() {
         let status = |phase: &str, since: &str| {
-            let progress = json!({ "phase": phase, "begun": "0", "since": since });
+            let progress = json!({ "phase": phase, "startedAt": "0", "since": since });
             json!({ "stable": {}, "rollout": { "progress": progress } })
         };
         let paused = status("Paused", "1");

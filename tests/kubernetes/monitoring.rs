@@ -106,7 +106,8 @@ pub fn check_burning_budget_blocks_upgrades(demo: &RaftFixture, load: &Load) -> 
             let is_firing = prometheus.pages()?.contains(&"QuorateRequestsSlow".into());
             Ok(is_firing.then_some(()))
         })?;
-        let left = || Ok::<_, anyhow::Error>(demo.resource()?["status"]["budgetLeft"].take());
+        let left =
+            || Ok::<_, anyhow::Error>(demo.resource()?["status"]["errorBudgetRemaining"].take());
         let before = left()?;
         wait("the operator has queried the budget again", || {
             Ok((left()? != before).then_some(()))

@@ -289,10 +289,8 @@ fn pause_leading_operator(demo: &RaftFixture, load: &Load) -> Result<()> {
         signal(pid, Signal::CONT)?;
         wait("the operator that was paused waits", || {
             let metrics = metrics(&demo.cluster, &paused)?;
-            let lines = ["quorate_operator_is_leader 0", "quorate_operator_leads 0"];
-            Ok(lines
-                .iter()
-                .all(|line| metrics.contains(line))
+            Ok(metrics
+                .contains("quorate_operator_is_leader 0")
                 .then_some(()))
         })?;
         demo.wait_ready()?;

@@ -56,7 +56,7 @@ async fn an_invalid_admin_request_names_the_bad_field() {
         ("leader", json!({"too": "x"}), "too"),
         ("leader", json!({"to": "x"}), "to"),
         // The released alias of `quarantine`.
-        ("set-aside", json!({"incarnation": "x"}), "incarnation"),
+        ("quarantine", json!({"incarnation": "x"}), "incarnation"),
         ("quarantine", json!({"incarnation": "x"}), "incarnation"),
         (
             "members/00000000000000ff/remove",

@@ -133,19 +133,30 @@ fn every_alert_is_linked_from_a_panel() {
 }
 
 #[test]
-fn dashboards_query_only_metrics_that_the_kind_exports() {
-    let surface = crate::root().unwrap().join("docs/reference/surface.txt");
-    let surface = fs::read_to_string(surface).unwrap();
-    let objectives = slos();
-    for kind in quorate_plan::stateful_kinds() {
-        let app = kind.kind_names().app;
-        let queries = panels(&objectives[app].dashboard(""));
-        let tokens = queries.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
-        let metrics: BTreeSet<_> = tokens.filter(|word| word.starts_with("quorate_")).collect();
-        assert!(metrics.len() > 5, "{app}: {metrics:?}");
-        for metric in metrics {
-            let entry = format!("\nmetric {app} {} ", metric.trim_end_matches("_bucket"));
-            assert!(surface.contains(&entry), "{app} does not export {metric}");
+fn rules_and_dashboards_query_only_metrics_that_are_exported() {
+    let root = crate::root().unwrap();
+    let surface = fs::read_to_string(root.join("docs/reference/surface.txt")).unwrap();
+    let kinds = quorate_plan::stateful_kinds().into_iter();
+    for app in kinds.map(|kind| kind.kind_names().app).chain(["operator"]) {
+        let is_exported = |metric: &str| {
+            let of = |program| surface.contains(&format!("\nmetric {program} {metric} "));
+            of(app) || of("operator")
+        };
+        for file in [
+            format!("slo/{app}.yaml"),
+            format!("charts/quorate/dashboards/{app}.json"),
+        ] {
+            let queries = fs::read_to_string(root.join(&file)).unwrap();
+            let tokens = queries.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+            let metrics = BTreeSet::from_iter(tokens.filter(|word| word.starts_with("quorate_")));
+            assert!(!metrics.is_empty(), "{file} queries nothing");
+            for metric in metrics {
+                let histogram = ["_bucket", "_count", "_sum"].map(|end| metric.strip_suffix(end));
+                assert!(
+                    is_exported(metric) || histogram.into_iter().flatten().any(is_exported),
+                    "{file} queries {metric}, which is not exported"
+                );
+            }
         }
     }
 }

@@ -152,7 +152,7 @@ impl Timeline {
             text(&status["rollout"]["target"]["image"]),
         );
         self.add(
-            time(&progress["begun"]),
+            time(&progress["startedAt"]),
             "rollout",
             format!("the rollout of {image} began"),
         );

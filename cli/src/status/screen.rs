@@ -94,7 +94,7 @@ fn recovery(status: &Value) -> impl Iterator<Item = (&str, String)> {
 }
 
 fn budget(snapshot: &Snapshot) -> String {
-    let recorded = snapshot.resource["status"]["budgetLeft"].as_str();
+    let recorded = snapshot.resource["status"]["errorBudgetRemaining"].as_str();
     match (snapshot.objectives.budgets.as_deref(), recorded) {
         (Some([worst, ..]), _) => {
             format!(

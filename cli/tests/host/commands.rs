@@ -81,7 +81,7 @@ fn scale_sets_the_size_and_rejects_invalid_ones() {
     let mut host = Host::new();
     host.start_three();
     assert_eq!(
-        host.ok("scale", &[&format!("{KIND}/fake"), "--members", "5"]),
+        host.ok("scale", &[&format!("{KIND}/fake"), "--replicas", "5"]),
         format!("{KIND}/fake scaled\n  members 3 -> 5\n")
     );
     assert_eq!(host.json(&[KIND, "fake"])["spec"]["members"], 5);

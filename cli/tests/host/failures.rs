@@ -15,7 +15,7 @@ fn without_an_up_every_command_says_that_nothing_supervises() {
         ("get", &["pods"][..]),
         ("describe", &[KIND, "fake"]),
         ("apply", &["-f", file]),
-        ("scale", &[KIND, "fake", "--members", "5"]),
+        ("scale", &[KIND, "fake", "--replicas", "5"]),
         ("delete", &[KIND, "fake"]),
         ("logs", &["fake-rcl-0"]),
     ] {

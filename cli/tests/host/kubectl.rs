@@ -35,7 +35,6 @@ fn help_version_and_dry_run_work_without_up() {
         host.ok("help", &["rollout", "undo"]),
         host.ok("rollout", &["undo", "--help"])
     );
-    assert_eq!(host.ok("log", &["--help"]), host.ok("kafka", &["--help"]));
     let version = format!("Client Version: v{}\n", env!("CARGO_PKG_VERSION"));
     assert_eq!(host.ok("version", &[]), version);
     let file = config_map(&host, "a");

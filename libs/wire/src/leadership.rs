@@ -17,7 +17,7 @@ pub struct LeadershipDeficit {
     pub held_by: Option<String>,
 }
 
-/// `POST /admin/give-way`: the member transfers its leadership to the highest eligible ordinal, which upgrades reach first. It
+/// `POST /admin/failover`: the member transfers its leadership to the highest eligible ordinal, which upgrades reach first. It
 /// responds at once; `/status` shows the result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -30,6 +30,6 @@ impl FailoverRequest {
 
 impl From<FailoverRequest> for MemberRequest {
     fn from(body: FailoverRequest) -> Self {
-        Self::new(FailoverRequest::NAME, "give-way", &body)
+        Self::new(FailoverRequest::NAME, "failover", &body)
     }
 }

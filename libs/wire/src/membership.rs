@@ -90,7 +90,7 @@ pub enum GroupRequest {
     },
     /// `POST /admin/leader`.
     TransferLeader(TransferLeader),
-    /// `POST /admin/quarantine`. It is sent under the alias `set-aside`, which older members also serve.
+    /// `POST /admin/quarantine`.
     Quarantine(Quarantine),
     /// `POST /admin/feature-level`.
     RaiseLevel(RaiseLevel),
@@ -126,7 +126,7 @@ impl GroupRequest {
                 change: of(body)?,
             }),
             ["leader"] => of(body).map(Self::TransferLeader),
-            ["set-aside"] => of(body).map(Self::Quarantine),
+            ["quarantine"] => of(body).map(Self::Quarantine),
             ["feature-level"] => of(body).map(Self::RaiseLevel),
             _ => None,
         }
@@ -145,7 +145,7 @@ impl From<GroupRequest> for MemberRequest {
                 Self::new("Remove", &format!("members/{id}/remove"), &change)
             }
             GroupRequest::TransferLeader(body) => Self::new("TransferLeader", "leader", &body),
-            GroupRequest::Quarantine(body) => Self::new("SetAside", "set-aside", &body),
+            GroupRequest::Quarantine(body) => Self::new("SetAside", "quarantine", &body),
             GroupRequest::RaiseLevel(body) => Self::new("RaiseLevel", "feature-level", &body),
         }
     }

@@ -35,7 +35,7 @@ macro_rules! custom_resource {
             cel,
             validation = $crate::rules::NAME,
             printcolumn(name = "Version", type_ = "string", json_path = ".status.currentVersion"),
-            printcolumn(name = "Budget", type_ = "string", json_path = ".status.budgetLeft"),
+            printcolumn(name = "Budget", type_ = "string", json_path = ".status.errorBudgetRemaining"),
             printcolumn(name = "Status", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].reason"),
             printcolumn(name = "Health", type_ = "string", json_path = ".status.conditions[?(@.type==\"Degraded\")].reason"),
             printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),

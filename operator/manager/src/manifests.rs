@@ -24,7 +24,7 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use quorate_plan::{Registry, restricted_security_context};
 use serde_json::{Value, to_value};
 
-use crate::settings::{CLUSTER_DOMAIN, LEASE_DURATION_SECONDS, LEASE_SECONDS, LOG};
+use crate::settings::{CLUSTER_DOMAIN, LEASE_DURATION_SECONDS, LOG};
 
 pub use metadata::{NAME, NAMESPACE};
 use metadata::{cluster_scoped, namespaced, selector};
@@ -311,7 +311,6 @@ fn container(image: &str) -> Container {
                 "QUORATE_LEASE_DURATION_SECONDS",
                 &LEASE_DURATION_SECONDS.to_string(),
             ),
-            plain("QUORATE_LEASE_SECONDS", &LEASE_SECONDS.to_string()),
             plain("QUORATE_LOG", LOG),
             plain("QUORATE_LOG_FORMAT", "json"),
         ]),

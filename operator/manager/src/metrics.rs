@@ -21,8 +21,6 @@ pub(crate) struct Metrics {
     requests: IntCounterVec,
     /// 1 while this operator holds the lease.
     is_leader: IntGauge,
-    /// Older name of `is_leader`.
-    leads: IntGauge,
     /// One series per resource whose rollout awaits a decision.
     pub rollouts: IntGaugeVec,
     /// One series per resource whose scheduled chaos experiments are blocked.
@@ -78,11 +76,6 @@ impl Metrics {
             "1 while this operator holds the leader election lease.",
         )?;
         registry.register(Box::new(is_leader.clone()))?;
-        let leads = IntGauge::new(
-            "quorate_operator_leads",
-            "Older name of quorate_operator_is_leader.",
-        )?;
-        registry.register(Box::new(leads.clone()))?;
         let rollouts = IntGaugeVec::new(
             Opts::new(
                 "quorate_operator_rollout_asks",
@@ -122,7 +115,6 @@ impl Metrics {
             drift,
             requests,
             is_leader,
-            leads,
             rollouts,
             chaos,
             denied_namespaces,
@@ -131,7 +123,6 @@ impl Metrics {
 
     pub fn set_leader(&self, is_leader: bool) {
         self.is_leader.set(is_leader.into());
-        self.leads.set(is_leader.into());
     }
 
     pub fn set_namespace_denied(&self, namespace: &str, is_denied: bool) {

@@ -22,8 +22,7 @@ pub fn slo() -> Slo {
     let alert_specs = vec![
         alert_spec(
             "QuorateOperatorGone",
-            // The older name of `quorate_operator_is_leader`: operators of every version export it.
-            Series::of("quorate_operator_leads"),
+            Series::of("quorate_operator_is_leader"),
             AlertCondition::NoneAbove(0),
             5,
             "no operator holds the leader lease. Resources keep serving but are not repaired, scaled or upgraded",
@@ -66,7 +65,7 @@ pub fn dashboard(description: &str) -> Dashboard {
             "short",
             "The operator that holds the leader election lease.",
         )
-        .query("max by (pod) (quorate_operator_leads) > 0", "{{pod}}")
+        .query("max by (pod) (quorate_operator_is_leader) > 0", "{{pod}}")
         .showing_name()
         .alerts(&["QuorateOperatorGone"]),
         Panel::stat(

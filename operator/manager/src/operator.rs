@@ -164,7 +164,7 @@ async fn lead(
     stop: &CancellationToken,
 ) -> anyhow::Result<()> {
     let (namespace, me) = (&settings.lease_namespace, &settings.identity);
-    let term = LeaseTiming::of(settings.lease_duration()?);
+    let term = LeaseTiming::of(settings.lease_duration_seconds);
     let mut election = Election::new(client.clone(), namespace, me, term);
     loop {
         tracing::info!(%namespace, identity = %me, "waiting for the lease");

@@ -15,8 +15,6 @@ use tracing_subscriber::util::SubscriberInitExt;
 
 /// client-go's default lease duration.
 pub(crate) const LEASE_DURATION_SECONDS: u8 = 15;
-/// The default of the deprecated `--lease-seconds`. Existing Deployments state it, so it selects no duration.
-pub(crate) const LEASE_SECONDS: u8 = 8;
 pub(crate) const CLUSTER_DOMAIN: &str = "cluster.local";
 /// The default log filter.
 pub(crate) const LOG: &str = "info,kube=warn";
@@ -96,10 +94,6 @@ pub struct Settings {
     /// of it without a renewal
     #[arg(long, env = "QUORATE_LEASE_DURATION_SECONDS", value_name = "SECONDS", default_value_t = LEASE_DURATION_SECONDS, value_parser = clap::value_parser!(u8).range(2..=60))]
     pub lease_duration_seconds: u8,
-
-    /// Deprecated: any value but 8 sets the lease duration
-    #[arg(long, env = "QUORATE_LEASE_SECONDS", value_name = "SECONDS", default_value_t = LEASE_SECONDS, value_parser = clap::value_parser!(u8).range(2..=60))]
-    pub lease_seconds: u8,
 
     /// This operator's unique identity in leader election, such as its pod name
     #[arg(long, env = "QUORATE_IDENTITY", value_name = "NAME")]
@@ -268,21 +262,10 @@ impl Settings {
             self.namespace().is_none() || self.namespaces().is_none(),
             "--namespace and --namespaces are both set; remove --namespace"
         );
-        self.lease_duration()?;
         if let Some(prometheus) = self.prometheus()? {
             prometheus.validate()?;
         }
         Ok(())
-    }
-
-    /// The lease duration in seconds.
-    pub(crate) fn lease_duration(&self) -> anyhow::Result<u8> {
-        match (self.lease_seconds, self.lease_duration_seconds) {
-            (LEASE_SECONDS, seconds) | (seconds, LEASE_DURATION_SECONDS) => Ok(seconds),
-            _ => bail!(
-                "--lease-seconds and --lease-duration-seconds are both set; remove --lease-seconds"
-            ),
-        }
     }
 
     /// The Prometheus that has the error budgets.
@@ -388,22 +371,6 @@ mod tests {
     }
 
     #[test]
-    fn the_deprecated_lease_setting_keeps_a_chosen_duration() {
-        for (flags, seconds) in [
-            ("", 15),
-            ("--lease-seconds=8", 15),
-            ("--lease-seconds=30", 30),
-            ("--lease-seconds=8 --lease-duration-seconds=8", 8),
-        ] {
-            assert_eq!(
-                parse(flags).unwrap().lease_duration().unwrap(),
-                seconds,
-                "{flags}"
-            );
-        }
-    }
-
-    #[test]
     fn argo_gets_only_a_prometheus_without_credentials() {
         let url = |flags| parse(flags).unwrap().prometheus_for_argo();
         assert_eq!(url("--prometheus=http://p:9090").unwrap(), "http://p:9090/");
@@ -416,7 +383,6 @@ mod tests {
     #[test]
     fn unusable_settings_are_refused_with_their_cause() {
         for (flags, cause) in [
-            ("--lease-seconds=30 --lease-duration-seconds=20", "both set"),
             ("--namespace=a --namespaces=b", "both set"),
             ("--namespaces=,", "namespace names"),
             ("--namespaces=a/b", "namespace names"),

@@ -474,7 +474,7 @@ fn only_a_pool_that_the_rollout_changes_can_fail_it() {
         }
         let progress = &duo.resource["status"]["rollout"]["progress"];
         assert_eq!(progress["phase"], "Updating");
-        assert_eq!(progress["ails"].is_string(), is_changed);
+        assert_eq!(progress["unhealthySince"].is_string(), is_changed);
     }
 }
 

@@ -53,7 +53,7 @@ pub fn check_commands(log: &Log, reads: u64) -> Result<()> {
     let (lines, others): (Vec<_>, Vec<_>) = records.partition(|one| is_line(one));
     ensure!(lines.len() >= 250 && others.is_empty(), "{seen}");
 
-    let groups = log.up.run(&["log", "groups"])?;
+    let groups = log.up.run(&["kafka", "groups"])?;
     ensure!(
         groups.contains("readers") && groups.contains("Empty"),
         "{groups}"

@@ -120,7 +120,7 @@ impl AllowedCounts {
                 let of = |it: &Member| {
                     let metrics = format!("curl -sS http://{}:7073/metrics", it.address);
                     sh(&format!(
-                        "{metrics} | grep ^quorate_rate_limiter_alone_total"
+                        "{metrics} | grep ^quorate_rate_limiter_local_fallback_total"
                     ))
                 };
                 members.iter().map(of).collect()

@@ -85,10 +85,7 @@ pub struct Progress {
     /// The current phase.
     pub phase: RolloutPhase,
     /// When the rollout started.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub started_at: Option<Time>,
-    /// Older name of `startedAt`, with the same value.
-    pub begun: Time,
+    pub started_at: Time,
     /// When the phase began. A decision quotes this time: `quorate.dev/rollout: promote TIME`.
     pub since: Time,
     /// Number of completed steps.
@@ -105,9 +102,6 @@ pub struct Progress {
     /// Since when a member with the new revision has been unhealthy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unhealthy_since: Option<Time>,
-    /// Older name of `unhealthySince`, with the same value.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub ails: Option<Time>,
     /// Whether an updated member must be the leader during the analysis.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub leads: bool,
@@ -117,19 +111,6 @@ pub struct Progress {
     /// Each member's request counters at the start of the analysis.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub baseline: Vec<Counted>,
-    /// Older name of `baseline`, with the same value.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub counted: Vec<Counted>,
-}
-
-impl Progress {
-    /// Copies each field that has two names to its newer name. The operator reads only the older names, because every release
-    /// writes them.
-    pub fn fill_aliases(&mut self) {
-        self.started_at = Some(self.begun.clone());
-        self.unhealthy_since.clone_from(&self.ails);
-        self.baseline.clone_from(&self.counted);
-    }
 }
 
 /// The phase of a canary rollout.

@@ -178,9 +178,6 @@ pub struct Status {
     /// Absent unless the operator is configured with a Prometheus that evaluates its rules.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error_budget_remaining: Option<String>,
-    /// Older name of `errorBudgetRemaining`, with the same value.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub budget_left: Option<String>,
     /// Why scheduled chaos experiments are currently refused: `BudgetBurns` or `BudgetUnknown`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub chaos_refused_by: Option<String>,

@@ -40,7 +40,7 @@ const HAS_METRICS: Rule = (
     printcolumn(name = "Replicas", type_ = "integer", json_path = ".status.replicas"),
     printcolumn(name = "Ready", type_ = "integer", json_path = ".status.readyReplicas"),
     printcolumn(name = "Version", type_ = "string", json_path = ".status.currentVersion"),
-    printcolumn(name = "Budget", type_ = "string", json_path = ".status.budgetLeft"),
+    printcolumn(name = "Budget", type_ = "string", json_path = ".status.errorBudgetRemaining"),
     printcolumn(name = "Status", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].reason"),
     printcolumn(name = "Health", type_ = "string", json_path = ".status.conditions[?(@.type==\"Degraded\")].reason"),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),

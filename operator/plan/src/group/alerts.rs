@@ -33,12 +33,12 @@ pub(crate) fn alerts(lag_bound: i64) -> Vec<AlertSpec> {
             // A member's disk is slow or stalled.
             name: "QuorateDiskAils",
             severity: Severity::Ticket,
-            // The older name of `quorate_group_degraded{reason}`, which every version exports. `still` means stalled.
-            series: Series::of("quorate_group_ailing").with("ailment", &["slow", "still"]),
-            by: &["pod", "ailment"],
+            // `still` means stalled.
+            series: Series::of("quorate_group_degraded").with("reason", &["slow", "still"]),
+            by: &["pod", "reason"],
             when: AlertCondition::Above(0),
             minutes: 5,
-            summary: "the disk of {{ $labels.pod }} is degraded ({{ $labels.ailment }}). Leadership moves to a healthy member if there is one".into(),
+            summary: "the disk of {{ $labels.pod }} is degraded ({{ $labels.reason }}). Leadership moves to a healthy member if there is one".into(),
         },
     ]
 }

@@ -189,13 +189,13 @@ impl Analysis for CounterAnalysis<'_, '_> {
             }
         });
         Some(Progress {
-            counted: counted.collect(),
+            baseline: counted.collect(),
             ..turn
         })
     }
 
     fn has_begun(&self, recorded: &Progress) -> bool {
-        !recorded.counted.is_empty()
+        !recorded.baseline.is_empty()
     }
 
     fn run_to_create(&self, _: &Progress, _: AnalysisWindow) -> Option<AnalysisRun> {
@@ -213,7 +213,7 @@ impl Analysis for CounterAnalysis<'_, '_> {
             // This fails the canary even without traffic.
             return Some(Verdict::Failed(message));
         }
-        let sides = self.compare_since(&recorded.counted);
+        let sides = self.compare_since(&recorded.baseline);
         let objectives = || self.plan.objectives.iter().zip(&sides);
         // Each class has two objectives. Only one of them covers all its requests.
         let all = objectives().filter(|(objective, _)| objective.covers_all_requests());

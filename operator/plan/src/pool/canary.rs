@@ -105,18 +105,15 @@ impl<'p, 'a> CanaryProgress<'p, 'a> {
     fn begin(&self) -> Step {
         let initial = Progress {
             phase: RolloutPhase::Updating,
-            begun: Time(self.view.now),
+            started_at: Time(self.view.now),
             since: Time(self.view.now),
             step: 0,
             message: String::new(),
             template: self.plan.template.clone(),
             generation: self.plan.generation,
-            ails: None,
+            unhealthy_since: None,
             leads: false,
             analysis_run: None,
-            counted: Vec::new(),
-            started_at: None,
-            unhealthy_since: None,
             baseline: Vec::new(),
         };
         // Without steps nothing limits the updated members, so the first restart need not wait.
@@ -162,14 +159,14 @@ impl<'p, 'a> CanaryProgress<'p, 'a> {
             .member_sets
             .iter()
             .find_map(|member_set| rollout::unhealthy_canary(*member_set));
-        let since = old.ails.clone().unwrap_or(Time(self.view.now));
+        let since = old.unhealthy_since.clone().unwrap_or(Time(self.view.now));
         let is_automatic = self.rollback_policy() == Rollback::Automatic && self.can_roll_back();
         match unhealthy {
             Some(why) if is_automatic && self.elapsed(&since) >= UNHEALTHY_TIMEOUT => {
                 ControlFlow::Break(self.roll_back(old, why))
             }
             unhealthy => ControlFlow::Continue(Progress {
-                ails: unhealthy.map(|_| since),
+                unhealthy_since: unhealthy.map(|_| since),
                 ..old.clone()
             }),
         }
@@ -431,7 +428,7 @@ impl<'p, 'a> CanaryProgress<'p, 'a> {
             since: Time(self.view.now.max(next)),
             message,
             analysis_run: None,
-            counted: Vec::new(),
+            baseline: Vec::new(),
             ..old.clone()
         }
     }

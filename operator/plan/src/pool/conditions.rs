@@ -64,9 +64,6 @@ pub fn update_status_with_warning(
     let warning = warning.filter(|_| unconfirmed.is_none());
     status.observed_generation = generation;
     status.rollout = rollout_status(member_sets, step);
-    if let Some(progress) = status.rollout.as_mut().and_then(|r| r.progress.as_mut()) {
-        progress.fill_aliases();
-    }
     let budget = member_sets
         .first()
         .and_then(|member_set| member_set.view().budget);

@@ -39,8 +39,7 @@ pub fn report_status(pools: &[&ObservedMembers<'_>], scheme: &str, status: &mut 
 /// Writes the remaining error budget in whole percents, to avoid constant status writes.
 pub fn report_budget(budget: Option<crate::ErrorBudget>, status: &mut Status) {
     let left = budget.and_then(|budget| budget.remaining_percent());
-    status.budget_left = left.map(|left| format!("{left:.0}%"));
-    status.error_budget_remaining = status.budget_left.clone();
+    status.error_budget_remaining = left.map(|left| format!("{left:.0}%"));
 }
 
 /// One status entry per member that has a pod. `entry` adds the kind's own fields to the common ones.

@@ -101,7 +101,7 @@ impl RolloutPlan {
     /// Whether the user gave this command for the current phase. An abort is valid for the whole rollout.
     pub fn was_requested(&self, verb: RolloutVerb, progress: &Progress) -> bool {
         let requested = match verb {
-            RolloutVerb::Abort => &progress.begun,
+            RolloutVerb::Abort => &progress.started_at,
             RolloutVerb::Promote | RolloutVerb::Retry => &progress.since,
         };
         self.command

@@ -62,7 +62,7 @@ impl KillPoint {
     pub const ALL: [Self; 3] = [Self::Started, Self::Analysed, Self::Decided];
 
     fn of(progress: &Value) -> Self {
-        let progress_fields = ["counted", "analysisRun", "ails"];
+        let progress_fields = ["baseline", "analysisRun", "unhealthySince"];
         if progress["phase"] == "RolledBack" || progress["step"] == 1 {
             Self::Decided
         } else if progress_fields

@@ -238,7 +238,7 @@ fn local_fallbacks(endpoints: &[String]) -> Result<Vec<String>> {
         let url = format!("{host}:{METRICS_PORT}/metrics").replace("https:", "http:");
         let metrics = curl(&Credentials::default(), &url, &[])?;
         let mut lines = metrics.lines();
-        let line = lines.find(|it| it.starts_with("quorate_rate_limiter_alone_total"));
+        let line = lines.find(|it| it.starts_with("quorate_rate_limiter_local_fallback_total"));
         let line = line.with_context(|| format!("{url} lacks the local fallback counter"))?;
         Ok(line.to_owned())
     };

@@ -128,7 +128,6 @@ pub(crate) fn table<G: GroupAccess>() -> RouteTable<Arc<Admin<G>>> {
         .post("/admin/leader", transfer::<G>)
         .post("/admin/snapshot", snapshot::<G>)
         .post("/admin/quarantine", quarantine::<G>)
-        .post("/admin/set-aside", quarantine::<G>)
         .post("/admin/feature-level", raise::<G>)
         .post("/admin/force-quorum", force_quorum::<G>)
         .post("/admin/cut-log", cut_log::<G>)

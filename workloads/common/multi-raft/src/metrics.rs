@@ -26,8 +26,6 @@ pub struct Metrics {
     pub(crate) groups_led: IntGauge,
     pub(crate) lag: IntGaugeVec,
     pub leader_changes: IntCounter,
-    /// The same values as `degraded`, under the released name `ailing`.
-    pub(crate) degraded_alias: IntGaugeVec,
     pub(crate) degraded: IntGaugeVec,
     pub(crate) term: IntGauge,
     pub(crate) commit_lag: IntGauge,
@@ -107,11 +105,6 @@ impl Metrics {
                 &["peer"],
             )?,
             leader_changes: add.counter("leader_changes_total", "Leader changes seen by this member")?,
-            degraded_alias: add.gauges(
-                "ailing",
-                "1 if the member's disk is slow, full or stalled (label value still)",
-                &["ailment"],
-            )?,
             degraded: add.gauges(
                 "degraded",
                 "1 while a disk problem makes this member unfit to lead, by reason",

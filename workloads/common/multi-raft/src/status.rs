@@ -214,10 +214,6 @@ impl Publisher {
             .filter(|group| group.role == quorate_wire::Role::Leader);
         for degradation in DEGRADATIONS {
             let has_it = i64::from(status.degradation == Some(degradation));
-            self.metrics
-                .degraded_alias
-                .with_label_values(&[label(degradation)])
-                .set(has_it);
             let degraded = self
                 .metrics
                 .degraded

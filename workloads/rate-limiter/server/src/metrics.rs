@@ -2,8 +2,10 @@
 //! was full, with all `decisions`.
 
 use prometheus::{IntCounter, IntCounterVec, IntGauge};
+use quorate_member_runtime::volume::FreeSpace;
 use quorate_rate_limiter_core::{CounterOp, OpResult, Rule, Source};
 use quorate_server_base::metrics::{Registrar, Registry};
+use tokio::sync::watch;
 
 use crate::rules::OVERRIDE_NAME;
 
@@ -17,11 +19,25 @@ const NEAR_LIMIT_DIVISOR: u32 = 5;
 pub struct Metrics {
     /// The number of entries in the counter table.
     pub counters: IntGauge,
-    /// The same count as `capacity_rejections`, under its older metric name `crowded_out`.
-    capacity_rejections_alias: IntCounter,
     capacity_rejections: IntCounter,
     in_doubt: IntCounter,
     decisions: IntCounterVec,
+}
+
+/// Registers the gauge of a standalone member's volume. In a cluster, the Raft group has one.
+pub fn free_bytes_gauge(registry: &Registry) -> prometheus::Result<IntGauge> {
+    let add = Registrar::new(registry, "quorate_rate_limiter");
+    add.gauge("free_bytes", "Free bytes in the data directory")
+}
+
+/// Copies each measurement to the gauge.
+pub async fn report_free_space(mut free_space: watch::Receiver<FreeSpace>, gauge: IntGauge) {
+    loop {
+        gauge.set(i64::try_from(free_space.borrow_and_update().bytes).unwrap_or(i64::MAX));
+        if free_space.changed().await.is_err() {
+            return;
+        }
+    }
 }
 
 /// Decision counters by rule index and outcome. The last row is for limit overrides.
@@ -41,10 +57,6 @@ impl Metrics {
             counters: add.gauge(
                 "counters",
                 "Counters in memory, including expired ones that can be reused",
-            )?,
-            capacity_rejections_alias: add.counter(
-                "crowded_out_total",
-                "Requests refused because the counter table was full",
             )?,
             capacity_rejections: add.counter(
                 "capacity_rejections_total",
@@ -89,7 +101,6 @@ impl Metrics {
         let last = rule_metrics.0.len() - 1;
         rule_metrics.0[op.rule.unwrap_or(last)][outcome].inc();
         if result.is_out_of_capacity {
-            self.capacity_rejections_alias.inc();
             self.capacity_rejections.inc();
         }
         if matches!(result.source, Source::InDoubt(_)) {

@@ -127,9 +127,22 @@ async fn limited_keys_name_the_rule_and_the_values_that_select_the_counter() {
     for path in ["check", "check", "check", "explain"] {
         post(&limiter, &format!("/api/v1/{path}"), check.clone()).await;
     }
-    let request = ::http::Request::get("/api/v1/limited-keys").body(Body::empty());
-    let response = router(&limiter, false).oneshot(request.unwrap()).await;
-    let body = to_bytes(response.unwrap().into_body(), usize::MAX).await;
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "token").unwrap();
+    let token = quorate_server_base::auth::Authenticator::password(Some(file.path())).unwrap();
+    let admin = |token| crate::limited_keys::http::routes(Arc::clone(&limiter), token);
+    let get = async |routes: axum::Router, bearer: &str| {
+        let request = ::http::Request::get("/api/v1/limited-keys");
+        let request = request.header("authorization", format!("Bearer {bearer}"));
+        routes
+            .oneshot(request.body(Body::empty()).unwrap())
+            .await
+            .unwrap()
+    };
+    assert_eq!(get(router(&limiter, false), "token").await.status(), 404);
+    assert_eq!(get(admin(None), "token").await.status(), 403);
+    assert_eq!(get(admin(token.clone()), "password").await.status(), 401);
+    let body = to_bytes(get(admin(token), "token").await.into_body(), usize::MAX).await;
     assert_eq!(
         serde_json::from_slice::<Value>(&body.unwrap()).unwrap()["keys"],
         json!([
@@ -567,8 +580,6 @@ async fn capacity_rejections_are_exported_under_both_names() {
     }
     assert!(rejected > 0);
     let text = quorate_server_base::metrics::text(&registry).unwrap();
-    for name in ["capacity_rejections", "crowded_out"] {
-        let line = format!("\nquorate_rate_limiter_{name}_total {rejected}\n");
-        assert!(text.contains(&line), "{line}: {text}");
-    }
+    let line = format!("\nquorate_rate_limiter_capacity_rejections_total {rejected}\n");
+    assert!(text.contains(&line), "{line}: {text}");
 }

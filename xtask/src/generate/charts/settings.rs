@@ -146,12 +146,6 @@ pub fn settings() -> Vec<Setting> {
             json!({ "type": "integer", "minimum": 2, "maximum": 60 }),
         ),
         setting(
-            "leaseSeconds",
-            "Deprecated: use leaseDurationSeconds. Any value but 8 sets the lease duration.",
-            &[Variable("QUORATE_LEASE_SECONDS")],
-            json!({ "type": "integer", "minimum": 2, "maximum": 60 }),
-        ),
-        setting(
             "log",
             "The log filter, such as `info` or `info,quorate_manager=debug`.",
             &[Variable("QUORATE_LOG")],

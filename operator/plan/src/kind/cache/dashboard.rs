@@ -29,8 +29,12 @@ pub(super) fn panels() -> KindPanels {
             "Keys removed per second, to free memory or because their TTL ended.",
         )
         .query(
-            "sum by (reason) (rate(quorate_cache_gone_total{$pods}[$__rate_interval]))",
-            "{{reason}}",
+            "sum(rate(quorate_cache_evicted_keys_total{$pods}[$__rate_interval]))",
+            "evicted",
+        )
+        .query(
+            "sum(rate(quorate_cache_expired_keys_total{$pods}[$__rate_interval]))",
+            "expired",
         ),
         Panel::chart("Keys", "short", "Keys on each member, including replicas.")
             .query("max by (pod) (quorate_cache_keys{$pods})", "{{pod}}"),

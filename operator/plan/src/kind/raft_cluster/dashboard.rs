@@ -77,8 +77,8 @@ pub(super) fn panels() -> KindPanels {
             "Members whose disk is slow, stalled (still) or full. They hand over leadership.",
         )
         .query(
-            "sum by (ailment) (quorate_group_ailing{$pods})",
-            "{{ailment}}",
+            "sum by (reason) (quorate_group_degraded{$pods})",
+            "{{reason}}",
         )
         .alerts(&["QuorateDiskAils"]),
     ];

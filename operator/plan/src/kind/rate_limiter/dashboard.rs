@@ -30,8 +30,8 @@ pub(super) fn panels() -> KindPanels {
             "reqps",
             "Decisions made with a full counter table, an unreachable counter owner, or a lost count.",
         )
-            .query(total("quorate_rate_limiter_crowded_out_total"), "capacity rejections")
-            .query(total("quorate_rate_limiter_alone_total"), "local fallback")
+            .query(total("quorate_rate_limiter_capacity_rejections_total"), "capacity rejections")
+            .query(total("quorate_rate_limiter_local_fallback_total"), "local fallback")
             .query(total("quorate_rate_limiter_in_doubt_total"), "count lost"),
     ];
     KindPanels {

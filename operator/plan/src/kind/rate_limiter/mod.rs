@@ -20,7 +20,7 @@ use quorate_wire::GroupRequest;
 use quorate_wire::rate_limiter::RateLimiterMemberStatus;
 use serde_json::{Value, json};
 
-use crate::common::auth::with_password;
+use crate::common::auth::{with_admin_token, with_password};
 use crate::common::connect::{curl, data};
 use crate::group::{self, Voters};
 use crate::pool::{
@@ -94,12 +94,19 @@ impl StatefulKind for RateLimiters {
             live_file: Some(config::rules(valid)),
             startup_timeout_seconds: STARTUP_TIMEOUT_SECONDS
                 + STARTUP_SECONDS_PER_MILLION * further_millions,
-            problems: &[Problem {
-                code: Reason::BAD_RULES,
-                affects_readiness: false,
-            }],
+            problems: &[
+                Problem {
+                    code: Reason::BAD_RULES,
+                    affects_readiness: false,
+                },
+                Problem {
+                    code: Reason::CLIENTS_DENIED,
+                    affects_readiness: false,
+                },
+            ],
         };
-        let mut program = with_password(program, valid.auth.as_ref());
+        let program = with_password(program, valid.auth.as_ref());
+        let mut program = with_admin_token(program, &valid.common.owner.base_name());
         if let Some(name) = &valid.policy_secret {
             let file = format!("{POLICY_FOLDER}/password");
             program
@@ -124,7 +131,14 @@ impl StatefulKind for RateLimiters {
     }
 
     fn durability(valid: &ValidRateLimiter) -> Durability {
-        Self::voters(valid).map_or(Durability::NotOnVolumes, |_| Durability::Group)
+        match valid.mode {
+            RateLimiterMode::Cluster => Durability::Group,
+            _ if valid.common.storage.is_none() => Durability::NotOnVolumes,
+            _ => Durability::Copies {
+                per_pool: vec![1],
+                id: |member| member.kind_status::<RateLimiterMemberStatus>()?.data_id,
+            },
+        }
     }
 
     fn backup_sources(_: &RateLimiter, _: &[&ObservedMembers<'_>]) -> Vec<BackupSource> {
@@ -145,7 +159,7 @@ impl StatefulKind for RateLimiters {
         vec![RequestClass {
             name: "check",
             all: Series::of("quorate_rate_limiter_decisions_total"),
-            failed: Series::of("quorate_rate_limiter_crowded_out_total"),
+            failed: Series::of("quorate_rate_limiter_capacity_rejections_total"),
             seconds,
         }]
     }
@@ -155,7 +169,13 @@ impl StatefulKind for RateLimiters {
     }
 
     fn disk_reserve(valid: &ValidRateLimiter) -> Option<DiskReserve> {
-        (valid.mode == RateLimiterMode::Cluster).then_some(DiskReserve::GROUP)
+        match valid.mode {
+            RateLimiterMode::Cluster => Some(DiskReserve::GROUP),
+            _ => valid.common.storage.is_some().then_some(DiskReserve {
+                metric: "quorate_rate_limiter_free_bytes",
+                ..DiskReserve::GROUP
+            }),
+        }
     }
 
     fn alerts(valid: &ValidRateLimiter) -> Vec<AlertSpec> {

@@ -56,7 +56,6 @@ pub fn table() -> RouteTable<Arc<AdminApi>> {
     RouteTable::default()
         .post("/admin/layout", set_layout)
         .post("/admin/failover", step_down)
-        .post("/admin/give-way", step_down)
 }
 
 async fn set_layout(

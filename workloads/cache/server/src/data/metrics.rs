@@ -40,7 +40,6 @@ pub struct Metrics {
     requests: IntCounter,
     errors: IntCounter,
     lookups: IntCounterVec,
-    removed: IntCounterVec,
     evicted: IntCounter,
     expired: IntCounter,
     keys: IntGauge,
@@ -121,11 +120,6 @@ impl Metrics {
                 "Keyspace hits and misses",
                 "found",
             )?,
-            removed: counters(
-                "quorate_cache_gone_total",
-                "Keys that expired or were evicted",
-                "reason",
-            )?,
             evicted: counter(
                 "quorate_cache_evicted_keys_total",
                 "Keys evicted to stay within the memory limit",
@@ -169,14 +163,6 @@ impl Metrics {
         raise(&self.errors, statistics.errors);
         raise(&self.lookups.with_label_values(&["yes"]), statistics.hits);
         raise(&self.lookups.with_label_values(&["no"]), statistics.misses);
-        raise(
-            &self.removed.with_label_values(&["expired"]),
-            statistics.expired,
-        );
-        raise(
-            &self.removed.with_label_values(&["evicted"]),
-            statistics.evicted,
-        );
         raise(&self.evicted, statistics.evicted);
         raise(&self.expired, statistics.expired);
         raise(&self.aborted_scripts, statistics.aborted_scripts);

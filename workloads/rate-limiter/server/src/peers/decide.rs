@@ -272,22 +272,15 @@ impl Peers {
         let members = self.peak_members.load(Ordering::Relaxed);
         let (mut gossip, now) = (lock(&self.gossip), self.store.now());
         if gossip.lag(now).is_none() {
-            self.count_local_fallback();
+            self.local_fallbacks.inc();
         }
         gossip.decide(ops, mode, members, now, |seen| self.decide_here(seen, mode))
     }
 
     /// Local fallback: decides by `onPartition`, because the owner is unreachable.
     fn fall_back(&self, ops: &[CounterOp], mode: DecisionMode) -> Vec<OpResult> {
-        self.count_local_fallback();
+        self.local_fallbacks.inc();
         let members = self.peak_members.load(Ordering::Relaxed);
         decide_local_fallback(ops, members, |shares| self.store.decide(shares, mode))
-    }
-
-    fn count_local_fallback(&self) {
-        self.local_fallbacks.inc();
-        if let Some(counter) = &self.local_fallback {
-            counter.inc();
-        }
     }
 }

@@ -65,15 +65,14 @@ pub async fn start(
         name: settings.common.name.clone(),
         incarnation: fastrand::u64(1..),
     };
-    let (local_fallbacks, local_fallback) = fallback_counters(&member.registry)?;
-    let (mut peers, events) = Peers::new(
+    let local_fallbacks = fallback_counter(&member.registry)?;
+    let (peers, events) = Peers::new(
         id,
         peer_config,
         Arc::clone(store),
         has_checkpoint,
         local_fallbacks,
     );
-    peers.local_fallback = Some(local_fallback);
     let peers = Arc::new(peers);
 
     tokio::spawn(required(
@@ -109,18 +108,11 @@ pub async fn start(
     ))
 }
 
-/// Creates and registers the two counters of local fallbacks.
-pub fn fallback_counters(registry: &Registry) -> prometheus::Result<(IntCounter, IntCounter)> {
-    let local_fallbacks = IntCounter::new(
-        "quorate_rate_limiter_alone_total",
-        "Requests decided by local fallback because other members were unreachable",
-    );
-    let local_fallback = IntCounter::new(
+/// Creates and registers the counter of local fallbacks.
+pub fn fallback_counter(registry: &Registry) -> prometheus::Result<IntCounter> {
+    let counter = IntCounter::new(
         "quorate_rate_limiter_local_fallback_total",
         "Requests decided locally because the responsible members were unreachable",
     );
-    Ok((
-        register(registry, local_fallbacks)?,
-        register(registry, local_fallback)?,
-    ))
+    register(registry, counter)
 }

@@ -38,7 +38,7 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-pub use group::{CLUSTER_FDS, fallback_counters, start};
+pub use group::{CLUSTER_FDS, fallback_counter, start};
 
 use crate::counter_store::{CounterStore, uptime};
 use connection::PeerConnection;
@@ -81,8 +81,6 @@ pub struct Peers {
     /// A copy of [`Membership::peak_members`] that needs no lock.
     peak_members: AtomicU32,
     local_fallbacks: IntCounter,
-    /// The same count as `local_fallbacks`, under its conventional metric name.
-    local_fallback: Option<IntCounter>,
 }
 
 /// Ignores poisoning: no holder can panic halfway through a change.
@@ -115,7 +113,6 @@ impl Peers {
             has_left: CancellationToken::new(),
             peak_members: AtomicU32::new(0),
             local_fallbacks,
-            local_fallback: None,
         };
         (peers, events)
     }

@@ -119,7 +119,7 @@ fn without_prometheus_the_operator_analyses_and_reports_that() {
     no_prometheus.set_request_counts([(5000, 0); 3]);
     no_prometheus.write_status();
     assert_eq!(
-        no_prometheus.progress()["counted"]
+        no_prometheus.progress()["baseline"]
             .as_array()
             .unwrap()
             .len(),
@@ -131,6 +131,6 @@ fn without_prometheus_the_operator_analyses_and_reports_that() {
     no_prometheus.observed.argo = argo();
     no_prometheus.write_status();
     assert!(no_prometheus.progress()["analysisRun"].is_string());
-    assert!(no_prometheus.progress()["counted"].is_null());
+    assert!(no_prometheus.progress()["baseline"].is_null());
     assert_eq!(Argo::of(false, Some(String::new()), None), Argo::Absent);
 }

@@ -26,7 +26,7 @@ fn a_burning_budget_blocks_disruptions_except_repair_and_rollback() {
         requested.observed.budget = budget(true);
         assert_ne!(requested.step(), goes);
         assert_eq!(requested.refusals(), [Refusal::BudgetBurns]);
-        assert_eq!(requested.decided_status()["budgetLeft"], "-50%");
+        assert_eq!(requested.decided_status()["errorBudgetRemaining"], "-50%");
         assert_eq!(requested.decided_status()["errorBudgetRemaining"], "-50%");
         requested.resource["metadata"]["annotations"] = json!({ IGNORE_BLOCKERS: "true" });
         assert_eq!(requested.step(), goes);
@@ -145,7 +145,7 @@ fn the_gate_stays_closed_without_a_budget_series_and_without_an_answer() {
             assert_eq!(change.refusals(), [refusal]);
             let status = change.decided_status();
             assert_eq!(status["chaosRefusedBy"], refusal.name());
-            assert!(status["budgetLeft"].is_null());
+            assert!(status["errorBudgetRemaining"].is_null());
             change.resource["metadata"]["annotations"] = json!({ IGNORE_BLOCKERS: "true" });
             assert_eq!(change.step(), proceeds);
         }

@@ -47,7 +47,7 @@ impl Scenario {
     /// Moves the rollout's timestamps into the past.
     pub(super) fn advance_time(&mut self, seconds: i64) {
         let progress = &mut self.resource["status"]["rollout"]["progress"];
-        for field in ["begun", "startedAt", "since", "ails", "unhealthySince"] {
+        for field in ["startedAt", "since", "unhealthySince"] {
             if let Some(time) = progress[field].as_str() {
                 let time: Timestamp = time.parse().unwrap();
                 progress[field] = json!((time - SignedDuration::from_secs(seconds)).to_string());
@@ -97,27 +97,12 @@ fn only_the_canary_is_updated_during_analysis() {
 }
 
 #[test]
-fn progress_written_by_an_older_operator_is_continued_and_gets_the_new_names() {
-    let mut first = upgraded(ANALYSED);
-    first.advance_to("Analysing");
-    first.set_request_counts([(5000, 0); 3]);
-    first.write_status();
-    let written = first.progress().clone();
-    let progress = &mut first.resource["status"]["rollout"]["progress"];
-    for (new, old) in [("startedAt", "begun"), ("baseline", "counted")] {
-        let removed = progress.as_object_mut().unwrap().remove(new);
-        assert_eq!(removed.as_ref(), Some(&written[old]), "{new}");
-    }
-    assert_eq!(first.decided_status()["rollout"]["progress"], written);
-}
-
-#[test]
 fn the_canary_is_analysed_again_as_leader() {
     let mut first = upgraded(ANALYSED);
     first.advance_to("Analysing");
     first.set_request_counts([(5000, 0); 3]);
     first.write_status();
-    assert_eq!(first.progress()["counted"].as_array().unwrap().len(), 3);
+    assert_eq!(first.progress()["baseline"].as_array().unwrap().len(), 3);
     first.set_request_counts([(5500, 0); 3]);
     assert_eq!(
         first.decided_status()["rollout"]["progress"],
@@ -300,10 +285,10 @@ fn a_canary_that_fails_to_start_is_rolled_back() {
     let mut broken = upgraded("{}");
     broken.crash_loop(2);
     broken.write_status();
-    assert!(broken.progress()["ails"].is_string());
+    assert!(broken.progress()["unhealthySince"].is_string());
     assert_eq!(
         broken.progress()["unhealthySince"],
-        broken.progress()["ails"]
+        broken.progress()["unhealthySince"]
     );
     assert_eq!(broken.phase(), "Updating");
     assert_eq!(broken.refusals(), [Refusal::PreviousNotReady]);
@@ -437,7 +422,7 @@ fn analysis_waits_until_the_canary_has_its_share_of_load() {
         let mut first = lacking(held_by);
         assert_eq!(first.step(), step);
         first.write_status();
-        assert!(first.progress()["counted"].is_null());
+        assert!(first.progress()["baseline"].is_null());
         first.advance_time(130);
         first.advance_to("Paused");
         let text = first.message("Progressing");
@@ -447,7 +432,7 @@ fn analysis_waits_until_the_canary_has_its_share_of_load() {
     let mut both = lacking(Some("demo-rcl-1"));
     both.outdate([0]);
     both.write_status();
-    assert!(both.progress()["counted"].is_array());
+    assert!(both.progress()["baseline"].is_array());
 }
 
 #[test]
