@@ -85,18 +85,16 @@ pub fn compile_accepted(sql: &str, mode: Mode) -> Result<Plan, SqlError> {
             MAX_SCRIPT_BYTES >> 10
         ));
     }
-    // On its own thread, no script can overflow the caller's stack or crash the operator.
+    // On its own thread, no script can overflow the caller's stack.
     std::thread::scope(|scope| {
-        // The panic hook spares a thread of this name (`quorate_telemetry::PARSER_THREAD`).
         let thread = std::thread::Builder::new()
-            .name("input-parser".into())
             .stack_size(STACK_BYTES)
-            .spawn_scoped(scope, || build_plan(sql, mode));
+            .spawn_scoped(scope, || {
+                quorate_parser_guard::guard(|| build_plan(sql, mode))
+            });
         let result = thread.expect("the process can start a thread").join();
-        result.unwrap_or_else(|_| {
-            Position::START
-                .fail("internal error in the SQL planner; please report it with the script")
-        })
+        let result = result.expect("the guard catches every panic");
+        result.unwrap_or_else(|panic| Position::START.fail(panic.to_string()))
     })
 }
 

@@ -15,5 +15,5 @@ mod span;
 pub use context::{TraceContext, current, inject, within};
 pub use exporter::{Service, init, is_exporting, shutdown};
 pub use opentelemetry::trace::SpanKind;
-pub use panic::{EXIT_INTERNAL_ERROR, PARSER_THREAD, exit_on_panic, exit_without_handlers};
+pub use panic::{EXIT_INTERNAL_ERROR, exit_on_panic, exit_without_handlers};
 pub use span::{OpenSpans, Span};

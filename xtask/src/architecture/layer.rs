@@ -4,9 +4,10 @@ use std::fmt;
 
 use Layer::{
     Api, Backup, Certificates, Check, Cli, Client, Console, Core, DryRun, Engine, EtcdProto, Files,
-    Formats, H2Authority, History, KafkaDriver, Lab, LabPlan, Local, Manager, NetAgent, NetClient,
-    NetPolicy, Outbound, Plan, Planted, Requirements, ResourceClient, Sans, Server, SharedClient,
-    Shell, Sim, StatefulSetModel, StreamSql, Telemetry, Tooling, TopicConfigs, Wire, Xtask,
+    Formats, Fuzzer, H2Authority, History, KafkaDriver, Lab, LabPlan, Local, Manager, NetAgent,
+    NetClient, NetPolicy, Outbound, ParserGuard, Plan, Planted, Requirements, ResourceClient, Sans,
+    Server, SharedClient, Shell, Sim, StatefulSetModel, StreamSql, Telemetry, Tooling,
+    TopicConfigs, Wire, Xtask,
 };
 
 /// A crate's layer, derived from its folder as in docs/internals/architecture.md.
@@ -58,6 +59,10 @@ pub enum Layer {
     Planted,
     /// `tests/requirements`, for the tests of any crate.
     Requirements,
+    /// `tests/fuzzer`, for the tests of any crate.
+    Fuzzer,
+    /// `libs/parser-guard`, for any crate.
+    ParserGuard,
     /// `workloads/common/*`, sans-io.
     Sans(String),
     /// `workloads/common/*`, with a runtime, sockets or RocksDB.
@@ -154,6 +159,8 @@ impl Layer {
             ["net", "policy"] => NetPolicy,
             ["net", "agent"] => NetAgent,
             ["tests", "requirements"] => Requirements,
+            ["tests", "fuzzer"] => Fuzzer,
+            ["libs", "parser-guard"] => ParserGuard,
             ["lab", "history"] => History,
             ["lab", "check"] => Check,
             ["lab", "plan"] => LabPlan,
@@ -172,7 +179,7 @@ impl Layer {
     pub fn may_use(&self, used: &Layer) -> bool {
         match self {
             Xtask => true,
-            _ if *used == Requirements => true,
+            _ if matches!(used, Requirements | Fuzzer | ParserGuard) => true,
             _ if *used == Planted => self.is_simulated(),
             _ if *used == EtcdProto => matches!(
                 self,
@@ -182,9 +189,8 @@ impl Layer {
                 matches!(self, Shell(_) | Server(_) | Cli)
             }
             Planted | Wire | StreamSql | TopicConfigs | EtcdProto | H2Authority
-            | StatefulSetModel | History | NetPolicy | Outbound | Requirements | Formats(_) => {
-                false
-            }
+            | StatefulSetModel | History | NetPolicy | Outbound | Requirements | Fuzzer
+            | ParserGuard | Formats(_) => false,
             NetAgent => matches!(used, NetPolicy) || reaches(&Telemetry, used),
             Api | Certificates => matches!(used, Wire),
             Backup => matches!(used, Wire | Outbound),
@@ -257,6 +263,7 @@ impl Layer {
         matches!(
             self,
             Sim | Planted
+                | ParserGuard
                 | EtcdProto
                 | Wire
                 | StreamSql
@@ -314,6 +321,8 @@ impl fmt::Display for Layer {
             ResourceClient => f.write_str("clients/resources"),
             Manager => f.write_str("operator/manager"),
             Requirements => f.write_str("tests/requirements"),
+            Fuzzer => f.write_str("tests/fuzzer"),
+            ParserGuard => f.write_str("libs/parser-guard"),
             Planted => f.write_str("libs/planted"),
             Sans(name) => write!(f, "workloads/common/{name}, sans-io"),
             Shell(name) => write!(f, "workloads/common/{name}"),

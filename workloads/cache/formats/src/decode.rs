@@ -1,5 +1,7 @@
 //! Decodes a value of any type.
 
+use quorate_parser_guard::guard;
+
 use crate::error::{RdbError, Result, check};
 use crate::input::{Input, check_distinct, decimal, parse};
 use crate::types::*;
@@ -12,6 +14,10 @@ pub(crate) const FIRST_VALKEY_VERSION: u16 = 80;
 type Field = (Vec<u8>, Vec<u8>);
 
 pub(crate) fn value(input: &mut Input<'_>, type_byte: u8, version: u16) -> Result<Value> {
+    guard(|| unguarded_value(input, type_byte, version))?
+}
+
+fn unguarded_value(input: &mut Input<'_>, type_byte: u8, version: u16) -> Result<Value> {
     let is_valkey = version >= FIRST_VALKEY_VERSION;
     let value = match type_byte {
         STRING => Value::String(input.string()?),

@@ -2,6 +2,8 @@
 
 use std::io;
 
+use quorate_parser_guard::ParserPanic;
+
 /// Why an RDB file or a `DUMP` payload cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub enum RdbError {
@@ -23,6 +25,8 @@ pub enum RdbError {
     InKey(Vec<u8>, Box<RdbError>),
     #[error(transparent)]
     Io(io::Error),
+    #[error(transparent)]
+    Internal(#[from] ParserPanic),
 }
 
 impl From<io::Error> for RdbError {

@@ -87,3 +87,8 @@ pub(crate) fn require(condition: bool, field: &str, message: impl std::fmt::Disp
         .then_some(())
         .ok_or_else(|| Error::invalid(field, message.to_string()))
 }
+
+/// Runs a parser or a check that changes no state. Its panic fails with [`Error::Invalid`].
+pub(crate) fn guard<T>(field: &str, parse: impl FnOnce() -> Result<T>) -> Result<T> {
+    quorate_parser_guard::guard(parse).map_err(|panic| Error::invalid(field, panic.to_string()))?
+}

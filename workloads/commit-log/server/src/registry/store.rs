@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use quorate_commit_log_core::{SCHEMAS_TOPIC as TOPIC, Task};
 use quorate_kafka::apis::*;
 use quorate_kafka::{Batch, ErrorCode, NewRecord, ProducerStamp, Request, build_batch};
-use quorate_server_base::trace::PARSER_THREAD;
+use quorate_parser_guard::guard;
 use serde_json::Value;
 use tokio::sync::{Mutex, RwLock, oneshot, watch};
 
@@ -275,14 +275,12 @@ async fn on_large_stack<T: Send + 'static>(
     work: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {
     let (sender, receiver) = oneshot::channel();
-    let thread = std::thread::Builder::new().name(PARSER_THREAD.into());
-    thread
+    std::thread::Builder::new()
         .stack_size(STACK_BYTES)
-        .spawn(move || drop(sender.send(work())))
+        .spawn(move || drop(sender.send(guard(work))))
         .map_err(|error| Code::Store.with(error))?;
-    receiver
-        .await
-        .map_err(|_| Code::InvalidSchema.with("The schema cannot be processed."))?
+    let result = receiver.await.expect("the guard catches every panic");
+    result.map_err(|_| Code::InvalidSchema.with("The schema cannot be processed."))?
 }
 
 #[cfg(test)]

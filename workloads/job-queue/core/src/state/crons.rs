@@ -10,7 +10,7 @@ use super::jobs::Submission;
 use super::rows::RowKey;
 use super::skipped_times::{MAX_COUNTED_TIMES, SkippedTimes};
 use super::workflow_rows::Cron;
-use crate::error::{Error, Result, require};
+use crate::error::{Error, Result, guard, require};
 use crate::job::{Idempotency, Job};
 use crate::planted::planted;
 use crate::scheduler::Millis;
@@ -60,9 +60,12 @@ impl State {
         if let Some(job) = spec.job.as_mut().filter(|job| job.name.is_empty()) {
             job.name = name.into();
         }
-        let next_at = spec.parse_schedule()?.next_after(self.now);
+        let (next_at, level_2_field) = guard("schedule", || {
+            let next_at = spec.parse_schedule()?.next_after(self.now);
+            Ok((next_at, spec.level_2_field()))
+        })?;
         require(next_at.is_some(), "schedule", "matches no future time")?;
-        if let Some(field) = spec.level_2_field() {
+        if let Some(field) = level_2_field {
             self.require_level_2(field)?;
         }
         if spec.time_offset.is_some() {
@@ -279,12 +282,12 @@ impl State {
         at: Millis,
         overrides: Parameters,
     ) -> Result<Run> {
-        let workflow = cron.spec.parse_workflow()?;
+        let workflow = guard("workflow", || cron.spec.parse_workflow())?;
         let mut parameters: Parameters = workflow
             .iter()
             .flat_map(|it| it.parameters.clone())
             .collect();
-        parameters.extend(cron.spec.parameters_at(at)?);
+        parameters.extend(guard("timeParameters", || cron.spec.parameters_at(at))?);
         for (name, value) in overrides {
             require(
                 parameters.contains_key(&name),

@@ -7,7 +7,7 @@ use sha2::{Digest, Sha256};
 use super::State;
 use super::graph::Size;
 use crate::api::Verb;
-use crate::error::{Error, Result, require};
+use crate::error::{Error, Result, guard, require};
 use crate::job::{Idempotency, Job, JobState, Outcome};
 use crate::planted::planted;
 use crate::scheduler::{JobId, check_feasible};
@@ -74,7 +74,7 @@ impl State {
         if let Some(field) = spec.level_2_field() {
             self.require_level_2(field)?;
         }
-        spec.complete(&self.policy, config)?;
+        guard("job", || spec.complete(&self.policy, config))?;
         self.check_webhooks(tenant, &spec.webhooks)?;
         self.check_input_archive(tenant, &spec)?;
         self.check_predecessors(tenant, &spec.after)?;
@@ -109,7 +109,7 @@ impl State {
         } else if all.bytes - history.bytes + more.bytes > MAX_TENANT_BYTES {
             format!("{MAX_TENANT_BYTES} bytes in the specs of unfinished jobs")
         } else {
-            return Ok(());
+            return self.check_memory(more);
         };
         Err(Error::LimitReached(format!(
             "tenant {tenant} would have more than {limit}; wait for jobs to finish, or cancel some"

@@ -7,7 +7,7 @@ use super::graph::{Size, TaskIndex};
 use super::task_release::{set_task, task_of, with_item};
 use super::workflow_rows::Workflow;
 use crate::api::Verb;
-use crate::error::{Error, Result, require};
+use crate::error::{Error, Result, guard, require};
 use crate::job::{Idempotency, Job, JobState, Outcome, Task, WorkflowId};
 use crate::scheduler::JobId;
 use crate::spec::{MAX_WORKFLOW_JOBS, TaskSpec, WorkflowSpec, is_default, overlay};
@@ -112,7 +112,9 @@ impl State {
             bytes: 0,
         };
         self.check_workflow_size(id, size)?;
-        spec.check(|name| self.find_task(id, name).is_some())?;
+        guard("tasks", || {
+            spec.check(|name| self.find_task(id, name).is_some())
+        })?;
         let followed_items = self.followed_items(id, spec)?;
         let mut jobs = Vec::new();
         for (position, task) in spec.tasks.iter().enumerate() {
@@ -211,15 +213,19 @@ impl State {
             .get(&id)
             .map(|graph| graph.size)
             .unwrap_or_default();
-        let fits = size.jobs + more.jobs <= MAX_WORKFLOW_JOBS
-            && size.bytes + more.bytes <= MAX_WORKFLOW_BYTES;
+        let total = Size {
+            jobs: size.jobs + more.jobs,
+            bytes: size.bytes + more.bytes,
+        };
+        let fits = total.jobs <= MAX_WORKFLOW_JOBS && total.bytes <= MAX_WORKFLOW_BYTES;
         require(
             fits,
             "tasks",
             format_args!(
                 "after fan-out, a workflow may have {MAX_WORKFLOW_JOBS} jobs with {MAX_WORKFLOW_BYTES} bytes of specs"
             ),
-        )
+        )?;
+        self.check_workflow_memory(total)
     }
 
     fn insert_tasks(&mut self, workflow: WorkflowId, jobs: Vec<Job>) {

@@ -27,10 +27,14 @@ pub(super) fn is_stream(uri: &Uri) -> bool {
         .any(|pair| pair.starts_with("watch") || pair.starts_with("follow"))
 }
 
+/// The segments of the path after `/api/v1`.
+pub(super) fn segments(uri: &Uri) -> Vec<&str> {
+    uri.path().split('/').skip(3).collect()
+}
+
 fn is_submission(uri: &Uri) -> bool {
-    let segments: Vec<_> = uri.path().split('/').skip(3).collect();
     matches!(
-        segments[..],
+        segments(uri)[..],
         ["jobs" | "workflows"] | ["crons", _, "trigger" | "backfill"]
     )
 }
@@ -159,17 +163,27 @@ pub(super) async fn optional_document<T: DeserializeOwned + Default>(
 }
 
 fn parse<T: DeserializeOwned>(headers: &HeaderMap, bytes: &[u8]) -> Result<T, ApiError> {
-    let is_yaml = headers
+    quorate_parser_guard::guard(|| parse_unguarded(headers, bytes))
+        .map_err(|panic| bad_request("body", panic.to_string()))?
+}
+
+pub(super) fn is_yaml(headers: &HeaderMap) -> bool {
+    headers
         .get(header::CONTENT_TYPE)
         .and_then(|value| value.to_str().ok())
-        .is_some_and(|value| value.contains("yaml"));
-    if !is_yaml {
+        .is_some_and(|value| value.contains("yaml"))
+}
+
+fn parse_unguarded<T: DeserializeOwned>(headers: &HeaderMap, bytes: &[u8]) -> Result<T, ApiError> {
+    if !is_yaml(headers) {
         return body::object(bytes);
     }
     let text = str::from_utf8(bytes).map_err(|_| bad_request("body", "must be UTF-8"))?;
     let value = tokio::task::block_in_place(|| yaml::read(text));
-    let value = value.map_err(|error| bad_request("body", error))?;
-    body::object(value.to_string().as_bytes()).map_err(|mut error| {
+    let json = value
+        .map_err(|error| bad_request("body", error))?
+        .to_string();
+    body::object(json.as_bytes()).map_err(|mut error| {
         // The position refers to the JSON form.
         let detail = &mut error.problem.detail;
         detail.truncate(detail.rfind(" at line ").unwrap_or(detail.len()));

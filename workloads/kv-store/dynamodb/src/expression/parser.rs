@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use quorate_parser_guard::guard;
+
 use super::condition::{Condition, Operand, Operator};
 use super::path::{MAX_PATH_STEPS, Path, Projection, Step};
 use super::placeholders::{Placeholders, is_word_character};
@@ -66,8 +68,8 @@ impl<'a> Parser<'a> {
             names,
             values,
         };
-        let parsed = rule(&mut parser)?;
-        parser.consume("")?;
+        let parsed = guard(|| rule(&mut parser).and_then(|it| parser.consume("").map(|()| it)));
+        let parsed = parsed.map_err(Error::validation)??;
         parser
             .breach
             .map_or(Ok(parsed), |breach| Err(Error::validation(breach)))

@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
+use quorate_parser_guard::guard;
+
 use super::lexer::{malformed, split_token};
 use super::parser::Parser;
-use crate::error::{Result, reject, require};
+use crate::error::{Error, Result, reject, require};
 use crate::expression::{Action, Condition, Path, Projection, Step, Term, Update, check_type};
 use crate::shape::name_in_arn;
 use crate::value::{Item, Value};
@@ -42,6 +44,10 @@ pub fn is_select(text: &str) -> bool {
 
 impl Statement {
     pub fn parse(text: &str, parameters: Vec<Value>) -> Result<Self> {
+        guard(|| Self::parse_unguarded(text, parameters)).map_err(Error::validation)?
+    }
+
+    fn parse_unguarded(text: &str, parameters: Vec<Value>) -> Result<Self> {
         let mut parser = Parser::new(text, parameters)?;
         let statement = match parser.advance().to_ascii_uppercase().as_str() {
             "SELECT" => parser.select()?,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorate_avro::{AvroSchema, Imports};
+use quorate_parser_guard::guard;
 
 use super::FormatError;
 
@@ -63,7 +64,8 @@ impl Schemas {
                 self.ids.insert(response.request, id);
                 return Ok(());
             }
-            Resolved::Schema(text, imports) => AvroSchema::parse(&text, &imports)
+            Resolved::Schema(text, imports) => guard(|| AvroSchema::parse(&text, &imports))
+                .unwrap_or_else(|panic| Err(panic.into()))
                 .map(Arc::new)
                 .map_err(|error| format!("is invalid: {error}")),
             Resolved::NotFound => Err("is not in the registry".into()),
