@@ -2,7 +2,7 @@
 
 use super::step::Action::{
     FastTierWith, Kubernetes, KubernetesWith, Planted, Processes, ProcessesWith, Simulate, Units,
-    Xtask,
+    UnitsWith, Xtask,
 };
 use super::step::{Action, Step};
 
@@ -96,7 +96,7 @@ pub const PARTS: &[Part] = &[
         step("malformed", 50, Units("no_bytes_make_it_panic hostile_bytes_are_refused \
             damaged_commands_are_refused any_bytes_are_answered a_malformed_write_is_refused \
             a_malformed_batch_is_refused mutated_requests_do_not_break_the_broker")),
-        step("parsers", 20, UnitsWith("QUORATE_FUZZ_SECONDS='120'", "--test-threads=1 fuzz::fuzz_")),
+        step("parsers", 20, UnitsWith("QUORATE_FUZZ_SECONDS='120'", "--test-threads=1 fuzz_")),
         step("fuzzers", 20, Processes("--ignored fuzzers::")),
         step("mutants", 35, Xtask("mutants")),
     ] },

@@ -31,6 +31,8 @@ pub struct Step {
 pub enum Action {
     /// Tests of all crates.
     Units(&'static str),
+    /// The same, after the default of an environment variable, as `NAME='value'`.
+    UnitsWith(&'static str, &'static str),
     /// Tests of `tests/processes`.
     Processes(&'static str),
     /// The same, after the default of an environment variable, as `NAME='value'`.
@@ -104,6 +106,9 @@ impl Step {
         };
         Ok(match self.action {
             Action::Units(tests) => vec![cargo(&format!("{test} --lib --tests -- {tests}"))],
+            Action::UnitsWith(variable, tests) => vec![cargo(&format!(
+                "{test} --config=env.{variable} --lib --tests -- {tests}"
+            ))],
             Action::Processes(tests) => end_to_end("processes", tests),
             Action::ProcessesWith(variable, tests) => {
                 end_to_end(&format!("processes --config=env.{variable}"), tests)

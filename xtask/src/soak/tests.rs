@@ -63,7 +63,7 @@ fn parse(file: &str, source: &str) -> Vec<Test> {
 /// The folder of a step's tests, and its arguments for libtest.
 fn selection(step: &Step) -> Option<(Option<&'static str>, &'static str)> {
     match step.action {
-        Action::Units(tests) => Some((None, tests)),
+        Action::Units(tests) | Action::UnitsWith(_, tests) => Some((None, tests)),
         Action::Processes(tests) | Action::ProcessesWith(_, tests) => {
             Some((Some(PROCESSES), tests))
         }

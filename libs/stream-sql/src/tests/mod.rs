@@ -1,6 +1,7 @@
 //! Tests of whole scripts. The operators' tests and Flink's test programs check the results.
 
 mod compatibility;
+mod fuzz;
 mod malformed;
 mod plans;
 mod refusals;

@@ -12,6 +12,8 @@ mod decode_stream;
 pub mod encode;
 mod error;
 pub mod file;
+#[cfg(test)]
+mod fuzz;
 mod input;
 mod listpack;
 mod lzf;

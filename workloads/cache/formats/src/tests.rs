@@ -7,7 +7,7 @@ use crate::input::Input;
 use crate::listpack::{self, Listpack};
 use crate::{RdbError, Value, encode, payload, types};
 
-const FILES: [&[u8]; 3] = [
+pub const FILES: [&[u8]; 3] = [
     include_bytes!("../testdata/redis-6.rdb"),
     include_bytes!("../testdata/redis-8.rdb"),
     include_bytes!("../testdata/valkey-9.rdb"),

@@ -3,6 +3,7 @@
 mod definitions;
 mod expressions;
 mod fixture;
+mod fuzz;
 mod indexes;
 mod limits;
 mod log_range;

@@ -4,6 +4,8 @@ mod avro;
 mod connect_schema;
 mod csv;
 pub mod debezium;
+#[cfg(test)]
+mod fuzz;
 mod json;
 mod json_scanner;
 pub(crate) mod placeholders;

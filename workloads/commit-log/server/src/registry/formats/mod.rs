@@ -1,6 +1,8 @@
 //! The schema formats of the registry. No parser reads a file or a URL.
 
 mod avro_json;
+#[cfg(test)]
+mod fuzz;
 mod json_schema;
 mod known_types;
 mod proto_printer;

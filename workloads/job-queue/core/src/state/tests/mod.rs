@@ -12,6 +12,7 @@ mod fan_outs;
 mod feature_level;
 mod files;
 mod followers;
+mod fuzz;
 mod history;
 mod job_access;
 mod log_frames;
