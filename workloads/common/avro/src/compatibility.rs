@@ -66,6 +66,8 @@ impl<'a> Comparison<'a> {
         let (reader, writer) = (&self.reader[reader_id], &self.writer[writer_id]);
         let cannot_read = [&reader.name, "cannot read", &writer.name];
         self.steps += if depth < MAX_DEPTH { 1 } else { MAX_STEPS };
+        // Long names take longer to compare.
+        self.steps += (reader.name.len() + writer.name.len()) / 256;
         require(self.steps <= MAX_STEPS, cannot_read)?;
         if reader.is_named() && writer.is_named() {
             let has_same_name = split_name(&reader.name).1 == split_name(&writer.name).1;

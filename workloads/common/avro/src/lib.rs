@@ -50,7 +50,7 @@ pub struct Type {
 /// The structure of a type.
 #[derive(Clone, Default)]
 pub enum Kind {
-    /// A name whose definition has not been parsed yet.
+    /// A name without a definition of its own. No type of a parsed schema refers to it.
     #[default]
     Undefined,
     /// The primitive that [`Type::name`] names.

@@ -65,11 +65,22 @@ impl<'a> Parser<'a> {
             self.parse(import, "")?;
         }
         self.allows_forward_references = false;
-        for id in 0..self.types.len() {
-            if matches!(self.types[id].kind, Kind::Undefined) {
-                let name = &self.types[id].name;
-                let found = self.fallback(name, split_name(name).1)?;
-                self.types[id] = self.types[found].clone();
+        // Uses are redirected, because a copy of the type for each name could fill the memory.
+        let targets = self.types.iter().enumerate().map(|(id, it)| match it.kind {
+            Kind::Undefined => self.fallback(&it.name, split_name(&it.name).1),
+            _ => Ok(id),
+        });
+        let targets: Vec<TypeId> = targets.collect::<Result<_>>()?;
+        let redirect = |id: &mut TypeId| *id = targets[*id];
+        self.names.values_mut().for_each(redirect);
+        for used in &mut self.types {
+            match &mut used.kind {
+                Kind::Array(id) | Kind::Map(id) => redirect(id),
+                Kind::Union(branches) => branches.iter_mut().for_each(redirect),
+                Kind::Record(fields) => {
+                    fields.iter_mut().for_each(|it| redirect(&mut it.type_id));
+                }
+                _ => {}
             }
         }
         Ok(())

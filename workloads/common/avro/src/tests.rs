@@ -111,6 +111,15 @@ fn references_may_share_a_type() {
 }
 
 #[test]
+fn a_type_of_a_reference_is_not_copied_for_each_of_its_names() {
+    let aliased = "{'type':'fixed','name':'F','size':1,'aliases':['X','Y']}";
+    let import = record("A", &[("f", aliased), ("x", "'X'"), ("y", "['Y']")]);
+    let schema = with_imports("['A','X']", &[import]);
+    assert_eq!(schema.types.iter().filter(|it| it.name == "F").count(), 1);
+    assert!(!schema.canonical().is_empty() && schema.can_read(&schema).is_ok());
+}
+
+#[test]
 fn new_schemas_are_validated_as_in_java() {
     for (field, is_valid) in [
         ("{'type':'string','logicalType':'uuid'},'default':''", true),

@@ -451,3 +451,18 @@ fn json_strings_are_escaped_at_any_position() {
         }
     }
 }
+
+#[test]
+fn long_avro_names_are_not_copied_without_limit() {
+    let long = "A".repeat(100_000);
+    let items = format!(r#"{{"type":"enum","name":"{long}","symbols":["{long}"]}}"#);
+    let schemas = schemas(&format!(
+        r#"{{"type":"record","name":"r","fields":[{{"name":"a","type":{{"type":"array","items":{items}}}}}]}}"#
+    ));
+    // A block of 63 items.
+    let record = [&[0, 0, 0, 0, 7, 126][..], &[0; 64]].concat();
+    for (item, cause) in [(T::String, "too many"), (T::Int, "cannot be read")] {
+        let error = decode(&avro(fields(&[T::Array(item.into())])), &record, &schemas);
+        assert!(error.len() < 1000 && error.contains(cause), "{error:.300}");
+    }
+}

@@ -67,6 +67,9 @@ const OTHERS: [&str; 12] = [
 /// Limits on the pairs of subschemas in one comparison, and on their nesting.
 const MAX_STEPS: usize = 200_000;
 const MAX_DEPTH: usize = 256;
+/// Limit on the JSON values that one comparison reads. Many pairs can share one large subschema.
+const MAX_VALUES: usize = 10_000_000;
+const BYTES_PER_VALUE: usize = 64;
 
 /// A schema, under the empty name, and its references.
 pub struct JsonSchema(BTreeMap<String, Value>);
@@ -260,16 +263,48 @@ impl<'a> Node<'a> {
 struct Comparison {
     /// The pairs being compared. A recursive schema comes back to one of them.
     open: BTreeSet<(*const Value, *const Value)>,
+    /// The verdicts on the `enum` and `const` of a pair.
+    subsets: BTreeMap<(*const Value, *const Value), bool>,
     steps: usize,
+    values: usize,
 }
 
 impl Comparison {
-    fn check(&mut self, reader: Node<'_>, writer: Node<'_>) -> Result<()> {
-        self.steps += 1;
+    /// Counts values that are about to be read.
+    fn charge(&mut self, values: usize) -> Result<()> {
+        self.values += values;
         ensure!(
-            self.steps <= MAX_STEPS && self.open.len() <= MAX_DEPTH,
+            self.steps <= MAX_STEPS && self.values <= MAX_VALUES && self.open.len() <= MAX_DEPTH,
             "the schemas are too complex to compare"
         );
+        Ok(())
+    }
+
+    fn are_equal(&mut self, new: &Value, old: &Value) -> Result<bool> {
+        self.charge(size(new))?;
+        Ok(new == old)
+    }
+
+    /// Whether the reader's `enum` or `const` has all values of the writer's.
+    fn allows_all(&mut self, reader: Node<'_>, writer: Node<'_>) -> Result<bool> {
+        let pair = (&raw const *reader.value, &raw const *writer.value);
+        if let Some(known) = self.subsets.get(&pair) {
+            return Ok(*known);
+        }
+        let Some(old) = allowed(writer) else {
+            return Ok(false);
+        };
+        for node in [reader, writer] {
+            self.charge(size(&node.value["enum"]) + size(&node.value["const"]))?;
+        }
+        let verdict = allowed(reader).is_some_and(|new| old.is_subset(&new));
+        self.subsets.insert(pair, verdict);
+        Ok(verdict)
+    }
+
+    fn check(&mut self, reader: Node<'_>, writer: Node<'_>) -> Result<()> {
+        self.steps += 1;
+        self.charge(size(&reader.value["$ref"]) + size(&writer.value["$ref"]))?;
         let pair = (&raw const *reader.value, &raw const *writer.value);
         if writer.value == false || !self.open.insert(pair) {
             return Ok(());
@@ -329,7 +364,10 @@ impl Comparison {
             "items"
                 if !new.is_array()
                     && !old.is_array()
-                    && reader.value["prefixItems"] == writer.value["prefixItems"] =>
+                    && self.are_equal(
+                        &reader.value["prefixItems"],
+                        &writer.value["prefixItems"],
+                    )? =>
             {
                 return self.check(reader.at(new), writer.at(old));
             }
@@ -344,6 +382,7 @@ impl Comparison {
                     || accepts(writer)
             }
             "type" => {
+                self.charge(list(old).len() * list(new).len())?;
                 !old.is_null()
                     && list(old).iter().all(|old| {
                         list(new)
@@ -351,17 +390,16 @@ impl Comparison {
                             .any(|new| new == old || new == "number" && old == "integer")
                     })
             }
-            "enum" | "const" => allowed(writer)
-                .zip(allowed(reader))
-                .is_some_and(|(old, new)| old.is_subset(&new)),
+            "enum" | "const" => self.allows_all(reader, writer)?,
             "required" => {
+                self.charge(size(old) + size(new))?;
                 let known = BTreeSet::from_iter(list(old).iter().filter_map(Value::as_str));
                 list(new).iter().filter_map(Value::as_str).all(|name| {
                     known.contains(name) || reader.property(name).value.get("default").is_some()
                 })
             }
             "definitions" | "$defs" => true,
-            _ if new == old => self.has_same_targets(keyword, reader, writer),
+            _ if self.are_equal(new, old)? => self.has_same_targets(keyword, reader, writer)?,
             "multipleOf" => numbers.is_some_and(|(new, old)| old % new == 0.0),
             _ if LOWER_BOUNDS.contains(&keyword) => numbers.is_some_and(|(new, old)| new <= old),
             _ if UPPER_BOUNDS.contains(&keyword) => numbers.is_some_and(|(new, old)| new >= old),
@@ -372,7 +410,12 @@ impl Comparison {
     }
 
     /// Whether all that an unchanged keyword reaches through `$ref` is unchanged too.
-    fn has_same_targets(&mut self, keyword: &str, reader: Node<'_>, writer: Node<'_>) -> bool {
+    fn has_same_targets(
+        &mut self,
+        keyword: &str,
+        reader: Node<'_>,
+        writer: Node<'_>,
+    ) -> Result<bool> {
         let (mut open, mut seen) = (vec![(keyword, reader, writer)], BTreeSet::new());
         while let Some((keyword, reader, writer)) = open.pop() {
             let nested = subschemas(keyword, &reader.value[keyword]).into_iter();
@@ -381,8 +424,8 @@ impl Comparison {
                 && let (Ok(Some(new)), Ok(Some(old))) = (reader.target(), writer.target())
                 && seen.insert((&raw const *new.value, &raw const *old.value))
             {
-                if new.value != old.value {
-                    return false;
+                if !self.are_equal(new.value, old.value)? {
+                    return Ok(false);
                 }
                 pairs.push((new, old));
             }
@@ -394,7 +437,7 @@ impl Comparison {
                 );
             }
         }
-        true
+        Ok(true)
     }
 
     fn check_properties(
@@ -403,16 +446,17 @@ impl Comparison {
         reader: Node<'_>,
         writer: Node<'_>,
     ) -> Result<()> {
-        let has_same_patterns =
-            reader.value["patternProperties"] == writer.value["patternProperties"];
-        ensure!(has_same_patterns, "patternProperties differs");
+        let [new, old] = [reader, writer].map(|it| &it.value["patternProperties"]);
+        ensure!(self.are_equal(new, old)?, "patternProperties differs");
         let is_declared = keyword == "properties";
         let names = if is_declared { reader } else { writer }
             .get("properties")
             .entries();
-        for (name, _) in
-            names.filter(|(name, _)| is_declared || reader.value["properties"].get(name).is_none())
-        {
+        for (name, _) in names {
+            self.charge(1 + name.len() / BYTES_PER_VALUE)?;
+            if !is_declared && reader.value["properties"].get(name).is_some() {
+                continue;
+            }
             self.check(reader.property(name), writer.property(name))
                 .map_err(|why| anyhow::anyhow!("property {name}: {why}"))?;
         }
@@ -421,6 +465,16 @@ impl Comparison {
         } else {
             self.check(reader.get(keyword), writer.get(keyword))
         }
+    }
+}
+
+/// The number of values in a JSON value. A long string counts as several.
+fn size(value: &Value) -> usize {
+    1 + match value {
+        Value::String(text) => text.len() / BYTES_PER_VALUE,
+        Value::Array(items) => items.iter().map(size).sum(),
+        Value::Object(map) => map.values().map(size).sum(),
+        _ => 0,
     }
 }
 

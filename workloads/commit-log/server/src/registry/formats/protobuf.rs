@@ -5,12 +5,13 @@ use std::collections::BTreeSet;
 use anyhow::{Context, Result, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use protox::file::{File, FileResolver, GoogleFileResolver};
-use protox::prost::Message;
-use protox::prost::encoding::decode_varint;
+use protox::prost::encoding::{DecodeContext, decode_key, decode_varint, skip_field};
+use protox::prost::{DecodeError, Message};
 use protox::prost_reflect::prost_types::FileDescriptorProto;
 use protox::prost_reflect::text_format::FormatOptions;
 use protox::prost_reflect::{
     Cardinality, DynamicMessage, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor,
+    ReflectMessage, Value,
 };
 
 use super::{Imports, known_types};
@@ -19,9 +20,14 @@ use super::{Imports, known_types};
 const ROOT: &str = "default";
 /// The parser's memory grows with the square of the nesting.
 const MAX_DEPTH: usize = 32;
+/// Limit on a full name. Each definition in its scope holds a copy of it.
+const MAX_NAME_BYTES: usize = 1024;
+/// The number of this field in a file descriptor.
+const SOURCE_CODE_INFO: u32 = 9;
 const UNSUPPORTED_SYNTAX: &str = "editions are not supported: use the syntax proto2 or proto3";
 
-/// Resolves imports to references and to the well-known types.
+/// Resolves imports to references and to the well-known types. It drops a file's source positions,
+/// because prost-reflect would search all of them for each option and each error.
 struct Resolver(Imports);
 
 impl FileResolver for Resolver {
@@ -32,8 +38,18 @@ impl FileResolver for Resolver {
                 None => GoogleFileResolver::new().open_file(name),
             };
         };
+        let file = Self::read(name, text)?;
+        let descriptor = file.file_descriptor_proto().transcode_to_dynamic();
+        check_limits(&descriptor, 0).map_err(|error| protox::Error::new(error.to_string()))?;
+        Ok(file)
+    }
+}
+
+impl Resolver {
+    fn read(name: &str, text: &str) -> Result<File, protox::Error> {
         match BASE64_STANDARD.decode(text) {
-            Ok(mut bytes) => {
+            Ok(bytes) => {
+                let mut bytes = without_source_info(&bytes).map_err(protox::Error::new)?;
                 // The last value of a field wins.
                 bytes.extend(
                     FileDescriptorProto {
@@ -50,23 +66,73 @@ impl FileResolver for Resolver {
                     Some(_) => Err(protox::Error::new(UNSUPPORTED_SYNTAX)),
                 }
             }
-            Err(_) => File::from_source(name, text).map_err(|error| {
-                if error.to_string().ends_with("found 'edition'") {
-                    protox::Error::new(UNSUPPORTED_SYNTAX)
-                } else {
-                    error
+            Err(_) => match File::from_source(name, text) {
+                Ok(file) => Ok(File::from_file_descriptor_proto(FileDescriptorProto {
+                    source_code_info: None,
+                    ..file.into()
+                })),
+                Err(error) if error.to_string().ends_with("found 'edition'") => {
+                    Err(protox::Error::new(UNSUPPORTED_SYNTAX))
                 }
-            }),
+                Err(error) => Err(error),
+            },
         }
     }
 }
 
-pub fn parse(text: &str, mut imports: Imports) -> Result<FileDescriptor> {
-    ensure!(!text.is_empty(), "it is empty");
+/// Bounds the full names and the nesting of options in a part of a descriptor. `scope_bytes` is the
+/// length of the full name around it.
+fn check_limits(part: &DynamicMessage, scope_bytes: usize) -> Result<()> {
+    let mut name_bytes = scope_bytes;
+    let is_file = part.descriptor().name() == "FileDescriptorProto";
+    let name = part.get_field_by_name(if is_file { "package" } else { "name" });
+    match name.as_deref() {
+        Some(Value::String(name)) => name_bytes += name.len() + 1,
+        // The path of an option, such as `(a).b.c`.
+        Some(Value::List(path)) => {
+            let value = part.get_field_by_name("aggregate_value");
+            check_depth(path.len() + value.as_deref().and_then(Value::as_str).map_or(0, depth))?;
+        }
+        _ => {}
+    }
     ensure!(
-        depth(text) <= MAX_DEPTH,
+        name_bytes <= MAX_NAME_BYTES,
+        "a name with its package is longer than {MAX_NAME_BYTES} bytes"
+    );
+    for (_, value) in part.fields() {
+        let values = value.as_list().unwrap_or(std::slice::from_ref(value));
+        for inner in values.iter().filter_map(Value::as_message) {
+            check_limits(inner, name_bytes)?;
+        }
+    }
+    Ok(())
+}
+
+fn check_depth(depth: usize) -> Result<()> {
+    ensure!(
+        depth <= MAX_DEPTH,
         "it is nested more than {MAX_DEPTH} levels deep"
     );
+    Ok(())
+}
+
+/// An encoded descriptor without its source positions. Decoding it would lose its custom options.
+fn without_source_info(mut bytes: &[u8]) -> Result<Vec<u8>, DecodeError> {
+    let mut kept = Vec::new();
+    while !bytes.is_empty() {
+        let start = bytes;
+        let (number, wire_type) = decode_key(&mut bytes)?;
+        skip_field(wire_type, number, &mut bytes, DecodeContext::default())?;
+        if number != SOURCE_CODE_INFO {
+            kept.extend(&start[..start.len() - bytes.len()]);
+        }
+    }
+    Ok(kept)
+}
+
+pub fn parse(text: &str, mut imports: Imports) -> Result<FileDescriptor> {
+    ensure!(!text.is_empty(), "it is empty");
+    check_depth(depth(text))?;
     imports.insert(ROOT.into(), text.into());
     let mut compiler = protox::Compiler::with_file_resolver(Resolver(imports));
     compiler
@@ -76,8 +142,31 @@ pub fn parse(text: &str, mut imports: Imports) -> Result<FileDescriptor> {
         .context("it defines no file")
 }
 
-/// Checks the map entries, which the parser accepts in any shape if they are written out.
+/// Refuses what prost-reflect accepts, but panics on later.
 pub fn validate(file: &FileDescriptor) -> Result<()> {
+    check_names(file.file_descriptor_proto())?;
+    check_map_entries(file)
+}
+
+/// Checks the top-level names. In an encoded descriptor they can be any text.
+fn check_names(file: &FileDescriptorProto) -> Result<()> {
+    let package = file.package().split_terminator('.');
+    let names = package
+        .chain(file.message_type.iter().map(|it| it.name()))
+        .chain(file.enum_type.iter().map(|it| it.name()))
+        .chain(file.extension.iter().map(|it| it.name()))
+        .chain(file.service.iter().map(|it| it.name()));
+    for name in names {
+        let is_word = name
+            .chars()
+            .all(|it| it.is_ascii_alphanumeric() || it == '_');
+        ensure!(is_word && !name.is_empty(), "{name:?} is not an identifier");
+    }
+    Ok(())
+}
+
+/// Checks the map entries, which the parser accepts in any shape if they are written out.
+fn check_map_entries(file: &FileDescriptor) -> Result<()> {
     let messages = file.parent_pool().all_messages();
     for entry in messages.filter(MessageDescriptor::is_map_entry) {
         ensure!(
@@ -135,6 +224,8 @@ pub fn serialized(file: &FileDescriptor) -> String {
 /// A message in the text format. `data` begins with the path to its type: the number of indexes,
 /// and each index, in zigzag encoding. An empty path stands for the file's first message.
 pub fn to_text(file: &FileDescriptor, mut data: &[u8]) -> Result<String> {
+    // An earlier release may have stored a schema with a malformed entry.
+    check_map_entries(file)?;
     let mut next_number = || anyhow::Ok(usize::try_from(decode_varint(&mut data)? >> 1)?);
     let length = next_number()?;
     let first = if length == 0 { 0 } else { next_number()? };

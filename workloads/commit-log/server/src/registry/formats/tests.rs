@@ -1,6 +1,8 @@
 //! Tests of the parsing and compatibility of each schema format.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use protox::prost::Message;
+use protox::prost_reflect::prost_types::FileDescriptorProto;
 
 use super::*;
 
@@ -184,8 +186,7 @@ fn printed_protobuf_compiles_to_the_same_descriptor() {
         let printed = proto(&serialized).encode(Encoding::Source).unwrap();
         let [original, copy] = [source, &printed].map(|text| {
             let file = protobuf::parse(text, Imports::new()).unwrap();
-            let mut descriptor = file.file_descriptor_proto().clone();
-            descriptor.source_code_info = None;
+            let descriptor = file.file_descriptor_proto().clone();
             (descriptor, proto(text).comparison_key(Equality::Canonical))
         });
         assert_eq!(original, copy, "{printed}");
@@ -277,5 +278,82 @@ fn a_malformed_map_entry_is_invalid_and_a_stored_one_can_be_compared() {
         assert!(faulty.validate().is_err(), "{fields}");
         assert!(faulty.can_read(&map).is_err() && map.can_read(&faulty).is_err());
         assert!(faulty.can_read(&faulty).is_ok());
+        assert!(faulty.decode(b"\0\x0a\0").is_err());
     }
+}
+
+/// A descriptor as a client may send it.
+fn serialized(file: &FileDescriptorProto) -> anyhow::Result<Parsed> {
+    let text = BASE64_STANDARD.encode(file.encode_to_vec());
+    Parsed::new(Format::Protobuf, &text, Imports::new())
+}
+
+fn descriptor(source: &str) -> FileDescriptorProto {
+    protox::file::File::from_source("a", source).unwrap().into()
+}
+
+#[test]
+fn a_descriptor_whose_names_cannot_be_looked_up_is_invalid() {
+    let valid = descriptor("package a.b; message A {}");
+    assert!(serialized(&valid).unwrap().validate().is_ok());
+    for (package, message) in [(".a", "A"), ("", ".A"), ("", "")] {
+        let mut file = valid.clone();
+        file.package = Some(package.into());
+        file.message_type[0].name = Some(message.into());
+        assert!(serialized(&file).and_then(|it| it.validate()).is_err());
+    }
+}
+
+/// With them, a schema of 200 KB that has many options or errors takes quadratic time.
+#[test]
+fn source_positions_are_dropped() {
+    let source = "syntax = 'proto3'; message A { int32 a = 1; }";
+    assert!(descriptor(source).source_code_info.is_some());
+    let from_source = Parsed::new(Format::Protobuf, source, Imports::new());
+    for parsed in [from_source, serialized(&descriptor(source))] {
+        let Ok(Parsed::Protobuf(file)) = parsed else {
+            panic!("the schema is valid");
+        };
+        assert_eq!(file.file_descriptor_proto().source_code_info, None);
+    }
+}
+
+#[test]
+fn protobuf_names_and_options_that_would_multiply_are_refused() {
+    let option = |path: String, value: String| {
+        format!(
+            "import 'google/protobuf/descriptor.proto'; message T {{ optional T t = 1; }}
+            extend google.protobuf.FileOptions {{ optional T o = 5000; }}
+            option (o){path} = {value};"
+        )
+    };
+    let nested = |depth| format!("{{ {}{} }}", "t {".repeat(depth), "}".repeat(depth));
+    proto(&option(".t".repeat(10), nested(10)));
+    for (source, cause) in [
+        (format!("package {}a;", "a.".repeat(600)), "longer than"),
+        (format!("message {} {{}}", "A".repeat(1200)), "longer than"),
+        (option(".t".repeat(200), nested(0)), "levels deep"),
+        (option(String::new(), nested(40)), "levels deep"),
+    ] {
+        let from_source = Parsed::new(Format::Protobuf, &source, Imports::new());
+        for parsed in [from_source, serialized(&descriptor(&source))] {
+            let error = parsed.err().expect(cause).to_string();
+            assert!(error.contains(cause), "{error}");
+        }
+    }
+}
+
+#[test]
+fn a_large_json_subschema_counts_for_each_use() {
+    use serde_json::{Map, Value, json};
+    let compare = |shared: Value| {
+        let uses = (0..1100).map(|index| (index.to_string(), json!({ "$ref": "#/$defs/a" })));
+        let schema = json!({ "properties": Map::from_iter(uses), "$defs": { "a": shared } });
+        let schema = Parsed::new(Format::Json, &schema.to_string(), Imports::new()).unwrap();
+        schema.can_read(&schema)
+    };
+    let numbers = Vec::from_iter(0..10_000);
+    assert!(compare(json!({ "enum": numbers })).is_ok());
+    assert!(compare(json!({ "examples": numbers })).is_err());
+    assert!(compare(json!({ "type": vec!["null"; 4000] })).is_err());
 }

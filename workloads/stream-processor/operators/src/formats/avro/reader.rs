@@ -166,13 +166,15 @@ impl Reader {
                 unscaled(input.bytes(*fixed)?).ok_or("the decimal has too many digits")?,
             ),
             Step::Cast(step, from, to) => {
-                let value = crate::cast(&self.value(step, input)?, from, to).ok();
-                value
-                    .filter(|it| !it.is_null())
-                    .ok_or_else(|| out_of_range(to))?
+                crate::cast(&self.value(step, input)?, from, to).map_err(|_| out_of_range(to))?
             }
             Step::Enum(id) => match &self.schema.types[*id].kind {
-                Kind::Enum { symbols, .. } => input.select(symbols)?.as_str().into(),
+                Kind::Enum { symbols, .. } => {
+                    let symbol = input.select(symbols)?;
+                    // One byte selects a symbol of any length, which is copied.
+                    (0..symbol.len() / 32).try_for_each(|_| input.count_value())?;
+                    symbol.as_str().into()
+                }
                 _ => unreachable!("the step was resolved from an enum"),
             },
             Step::Union(branches) => self.value(input.select(branches)?, input)?,
@@ -245,7 +247,7 @@ fn resolve(
         }
         _ => resolve_scalar(from, to).unwrap_or_else(|| {
             Step::Mismatch(format!(
-                "the Avro type {} cannot be read as {to}",
+                "the Avro type {:.200} cannot be read as {to}",
                 from.name
             ))
         }),
