@@ -8,6 +8,10 @@ use serde::{Deserialize, Serialize};
 /// The [`MemberProblem::code`](crate::MemberProblem::code) of a member whose recovery work has made no progress for a minute.
 pub const RECOVERY_STALLED: &str = "RecoveryStalled";
 
+/// Begins the log message of a member that keeps dying while it applies one log entry. The operator
+/// quotes that message from the container's termination message. It contains no quotation mark.
+pub const DIED_AT_ENTRY: &str = "the member died repeatedly while applying";
+
 /// Work that grows with the data and that a member is doing now, such as receiving a snapshot or replaying a log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]

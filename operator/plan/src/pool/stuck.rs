@@ -149,7 +149,9 @@ fn container_failure(container: &ContainerStatus, is_flapping: bool) -> Option<S
         format!(" after {why} (exit code {})", ended.exit_code)
     });
     let waiting = state.waiting.as_ref();
+    let fatal_entry = ended.and_then(fatal_entry);
     let message = match ended.and_then(|ended| ended.reason.as_deref()) {
+        _ if fatal_entry.is_some() => fatal_entry,
         // The last log line is unrelated to an OOM kill.
         Some("OOMKilled") => Some("raise its memory limit"),
         _ => ended
@@ -158,6 +160,13 @@ fn container_failure(container: &ContainerStatus, is_flapping: bool) -> Option<S
     };
     let message = message.unwrap_or("see its log");
     Some(format!("{reason}{after}: {message}"))
+}
+
+/// A member's report of the log entry at which it keeps dying, from a text or JSON log.
+fn fatal_entry(ended: &ContainerStateTerminated) -> Option<&str> {
+    let log = ended.message.as_deref()?;
+    let report = &log[log.rfind(quorate_wire::DIED_AT_ENTRY)?..];
+    report.split(['"', '\n']).next()
 }
 
 /// The last line of a container's termination message, which usually gives the cause.

@@ -26,6 +26,10 @@ pub(crate) const INITIAL_TERM: Term = 1;
 /// member that catches up would otherwise hold the writes of thousands of them in memory.
 const MAX_BATCH_BYTES: usize = 4 << 20;
 
+/// A task ends with the entry that takes its responses beyond this size. Short entries can return
+/// much, and every member computes the responses, also when it replays its log.
+const MAX_RESPONSE_BYTES: usize = 4 << 20;
+
 /// The result of applying a batch of entries.
 pub(crate) struct Applied {
     pub index: Index,
@@ -33,9 +37,11 @@ pub(crate) struct Applied {
     pub outcomes: Vec<(Index, Term, Outcome)>,
     pub created: Vec<CreatedGroup>,
     pub notified: bool,
+    pub remaining: Vec<Entry>,
 }
 
 /// Applies `entries` in order and skips those already applied. An entry that fails writes nothing.
+/// Stops early at [`MAX_RESPONSE_BYTES`].
 pub(crate) fn apply(
     store: &dyn StateStore,
     machine: &dyn StateMachine,
@@ -48,7 +54,11 @@ pub(crate) fn apply(
     let mut outcomes = Vec::with_capacity(entries.len());
     let mut swept_at_ms = None;
     let (mut created, mut notified) = (Vec::new(), false);
-    for entry in entries {
+    let mut response_bytes = 0;
+    let mut entries = entries.into_iter();
+    while response_bytes < MAX_RESPONSE_BYTES
+        && let Some(entry) = entries.next()
+    {
         if entry.index <= meta.applied.index {
             continue;
         }
@@ -85,6 +95,9 @@ pub(crate) fn apply(
             other => other,
         })?;
         if let Some(outcome) = outcome {
+            if let Outcome::Response(response) = &outcome {
+                response_bytes += response.len();
+            }
             outcomes.push((index, term, outcome));
         }
         meta.applied.index = index;
@@ -101,6 +114,7 @@ pub(crate) fn apply(
         outcomes,
         created,
         notified,
+        remaining: entries.collect(),
     })
 }
 

@@ -68,6 +68,24 @@ pub fn apply_command(
     }
 }
 
+/// Raises the group's feature level at its next log index.
+pub fn raise_level(machine: &dyn StateMachine, store: &dyn StateStore, group: GroupId, level: u32) {
+    let command = Command {
+        leader_time_ms: 0,
+        body: Body::RaiseLevel(level),
+    };
+    let entry = Entry {
+        index: Meta::read(store, group)
+            .expect("the group is readable")
+            .applied
+            .index
+            + 1,
+        term: 1,
+        payload: Payload::Command(command.encode()),
+    };
+    crate::apply::apply(store, machine, level, group, vec![entry]).expect("the level is known");
+}
+
 fn assert_stops(machine: &dyn StateMachine, store: &MapStore, entries: Vec<Payload>, at: &str) {
     let before = contents(store);
     let result = apply(machine, store, entries);

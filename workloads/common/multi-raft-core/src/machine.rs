@@ -29,6 +29,11 @@ pub trait StateMachine: Debug + Send + Sync + 'static {
     /// space, end accepted work, take a backup or keep leases alive must pass.
     fn needs_space(&self, command: &Bytes) -> bool;
 
+    /// The command's kind of operation, for diagnostics. It contains no user data.
+    fn operation(&self, _command: &Bytes) -> &'static str {
+        "write"
+    }
+
     /// The value to store for a pair of a backup. `index` is the restored group's log index, far above any earlier one.
     fn restore_value(&self, key: &[u8], value: Bytes, index: u64) -> Result<Bytes, StateError>;
 

@@ -31,11 +31,14 @@ pub fn apply_whole_log(context: &Context<'_>) -> Result<(), StateError> {
     } = *context;
     let log = replay(&**disk)?.groups.remove(&group).unwrap_or_default();
     let applied = applied(&**disk, store, group)?;
-    let entries = log.entries_after(applied);
+    let mut entries = log.entries_after(applied);
     if applied.index == 0 && entries.is_empty() {
         return Err(damaged(group, "neither the state nor the log has any data"));
     }
-    apply(store, machine, feature_level, group, entries).map(drop)
+    while !entries.is_empty() {
+        entries = apply(store, machine, feature_level, group, entries)?.remaining;
+    }
+    Ok(())
 }
 
 /// Makes the next start call [`cut_log_if_requested`].

@@ -56,6 +56,7 @@ pub fn run_with_progress(
                 outcomes,
                 created,
                 notified,
+                remaining,
             } = applied;
             TaskResult::Applied {
                 index,
@@ -63,6 +64,7 @@ pub fn run_with_progress(
                 outcomes,
                 created,
                 notified,
+                remaining,
             }
         })
         .map_err(SnapshotError::from),

@@ -196,6 +196,8 @@ pub enum TaskResult {
         created: Vec<CreatedGroup>,
         /// Whether a command called [`crate::Txn::notify`].
         notified: bool,
+        /// The entries that were left for another task, because the outcomes are large.
+        remaining: Vec<Entry>,
     },
     /// [`Task::FlushStore`] is done.
     StoreFlushed,

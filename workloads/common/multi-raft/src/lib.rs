@@ -30,6 +30,7 @@ pub mod lifecycle;
 mod metrics;
 mod options;
 pub mod problems;
+mod replay_monitor;
 pub mod space;
 mod spans;
 mod start;

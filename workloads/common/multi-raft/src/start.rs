@@ -24,6 +24,7 @@ use crate::handle::{Call, Handle};
 use crate::inbox::Inbox;
 use crate::metrics::Metrics;
 use crate::options::Options;
+use crate::replay_monitor::ReplayMonitor;
 use crate::space;
 use crate::status::Publisher;
 use crate::transport::listener::PeerListener;
@@ -124,7 +125,17 @@ pub async fn start(
         Some(log) => Some(Writer::start(log, events.clone(), Arc::clone(&metrics))?),
         None => None,
     };
+    let groups = &recovered.groups;
+    let log_ends = groups
+        .ids()
+        .filter_map(|group| Some((group, groups.raft(group)?.last_index())));
+    let replay = ReplayMonitor::new(
+        Arc::clone(&machine),
+        Arc::clone(&disks.disk),
+        log_ends.collect(),
+    );
     let workers = Workers::start(Worker {
+        replay: Arc::new(replay),
         disk: Arc::clone(&disks.disk),
         store: Arc::clone(&disks.store),
         machine: Arc::clone(&machine),

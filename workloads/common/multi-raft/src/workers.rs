@@ -15,6 +15,7 @@ use tokio::sync::Semaphore;
 use crate::events::{Event, Events};
 use crate::fatal::Fatal;
 use crate::metrics::Metrics;
+use crate::replay_monitor::ReplayMonitor;
 
 /// Maximum number of concurrent file tasks (snapshots and chunks).
 const FILE_TASKS: usize = 4;
@@ -29,6 +30,7 @@ pub(crate) struct Worker {
     pub(crate) disk: Disk,
     pub(crate) store: Arc<dyn StateStore>,
     pub(crate) machine: Arc<dyn StateMachine>,
+    pub(crate) replay: Arc<ReplayMonitor>,
     /// The highest feature level that this build supports.
     pub(crate) feature_level: u32,
     pub(crate) events: Events,
@@ -40,10 +42,15 @@ impl Worker {
     fn work(&self, group: GroupId, task: Task, between_steps: &mut dyn FnMut()) {
         let kind = task.kind();
         let started = Instant::now();
+        let is_replay = self.replay.covers(group, &task);
         let context = Context {
             disk: &self.disk,
             store: &*self.store,
-            machine: &*self.machine,
+            machine: if is_replay {
+                &*self.replay
+            } else {
+                &*self.machine
+            },
             feature_level: self.feature_level,
             group,
         };
@@ -57,6 +64,9 @@ impl Worker {
             }
             between_steps();
         });
+        if is_replay {
+            self.replay.finish();
+        }
         let seconds = started.elapsed().as_secs_f64();
         match &result {
             TaskResult::Fatal(why) => {

@@ -37,6 +37,10 @@ impl StateMachine for Machine {
         RangeMachine.needs_space(command)
     }
 
+    fn operation(&self, command: &Bytes) -> &'static str {
+        RangeMachine.operation(command)
+    }
+
     fn restore_value(&self, _: &[u8], value: Bytes, _: u64) -> Result<Bytes, StateError> {
         Ok(value)
     }

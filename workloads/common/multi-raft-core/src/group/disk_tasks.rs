@@ -77,13 +77,14 @@ impl Group {
                 level,
                 outcomes,
                 notified,
+                remaining,
                 ..
             } => {
                 if notified || level > self.level {
                     ctx.replica_changed();
                 }
                 self.level = level.max(FIRST_LEVEL);
-                self.applied(index, outcomes, ctx);
+                self.applied(index, outcomes, remaining, ctx);
             }
             TaskResult::Flushed { applied } => {
                 self.state_busy = false;
@@ -158,9 +159,13 @@ impl Group {
         &mut self,
         index: Index,
         outcomes: Vec<(Index, Term, Outcome)>,
+        remaining: Vec<Entry>,
         ctx: &mut StepContext<'_>,
     ) {
-        self.state_busy = false;
+        self.state_busy = !remaining.is_empty();
+        if self.state_busy {
+            ctx.task(Task::Apply(remaining));
+        }
         self.on_state_progress(ctx);
         self.step_raft(CoreInput::Applied(index), ctx);
         for (index, term, outcome) in outcomes {

@@ -17,6 +17,7 @@ pub const CLUSTER: &str = "cluster";
 const STEP: Duration = Duration::from_millis(5);
 
 /// A test state machine: `add KEY N` returns the new sum, and `fill KEY N` sets a value of N bytes.
+/// `return KEY N` responds with N bytes.
 /// `split KEY N` moves the key to the new group N. `delete KEY 0` is the only command that needs no space.
 #[derive(Debug)]
 pub struct Adder;
@@ -40,6 +41,9 @@ impl StateMachine for Adder {
         if verb == "fill" {
             txn.put(key.as_bytes(), vec![7; number.parse().unwrap()].into());
             return Ok(Bytes::new());
+        }
+        if verb == "return" {
+            return Ok(vec![7; number.parse().unwrap()].into());
         }
         if verb == "delete" {
             txn.delete(key.as_bytes());

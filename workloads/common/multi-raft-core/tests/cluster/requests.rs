@@ -46,6 +46,22 @@ fn any_member_takes_writes_and_reads() {
 }
 
 #[test]
+fn a_replay_holds_few_large_responses_at_once() {
+    let mut net = Net::group_of(3, |_| {});
+    let (leader, follower) = (net.wait_leader(), follower(&mut net));
+    net.crash(&follower);
+    for _ in 0..5 {
+        net.write(&leader, None, "return x 4194304");
+        net.write_ok(&leader, None, "add x 1");
+    }
+    net.start(&follower);
+    net.caught_up(&follower);
+    assert_eq!(net.read(&follower, "x"), 5);
+    let done = &net.running(&follower).done;
+    assert!(done.iter().filter(|it| **it == TaskKind::Apply).count() >= 6);
+}
+
+#[test]
 fn session_retry_gets_the_cached_response_from_any_leader() {
     let mut net = Net::group_of(3, |_| {});
     let session = open(&mut net, "b", 60_000);

@@ -61,6 +61,41 @@ impl StateMachine for RangeMachine {
         })
     }
 
+    /// The largest request stands for the command.
+    fn operation(&self, command: &Bytes) -> &'static str {
+        let requests =
+            decode_command(command.clone()).map_or_else(|_| Vec::new(), |it| it.requests);
+        let largest = requests
+            .iter()
+            .max_by_key(|it| prost::Message::encoded_len(*it));
+        match largest.and_then(|it| it.op.as_ref()) {
+            None => "metadata update",
+            Some(Op::Get(_)) => "Get",
+            Some(Op::Scan(_)) => "Scan",
+            Some(Op::Write(_)) => "Write",
+            Some(Op::Unlatch(_)) => "Unlatch",
+            Some(Op::Prepare(_)) => "Prepare",
+            Some(Op::Decide(_)) => "Decide",
+            Some(Op::Resolve(_)) => "Resolve",
+            Some(Op::Forget(_)) => "Forget",
+            Some(Op::Status(_)) => "Status",
+            Some(Op::Fold(_)) => "Fold",
+            Some(Op::Expire(_)) => "Expire",
+            Some(Op::Purge(_)) => "Purge",
+            Some(Op::Split(_)) => "Split",
+            Some(Op::Freeze(_)) => "Freeze",
+            Some(Op::Merge(_)) => "Merge",
+            Some(Op::BeginBackup(_)) => "BeginBackup",
+            Some(Op::Export(_)) => "Export",
+            Some(Op::EndBackup(_)) => "EndBackup",
+            Some(Op::Seal(_)) => "Seal",
+            Some(Op::Latch(_)) => "Latch",
+            Some(Op::Restore(_)) => "Restore",
+            Some(Op::Measure(_)) => "Measure",
+            Some(Op::Fence(_)) => "Fence",
+        }
+    }
+
     fn needs_space(&self, command: &Bytes) -> bool {
         decode_command(command.clone()).is_ok_and(|it| it.requests.iter().any(Request::needs_space))
     }

@@ -308,6 +308,11 @@ fn a_pod_that_cannot_start_is_reported_with_its_reason() {
             json!({ "exitCode": 137, "reason": "OOMKilled", "message": "starting" }),
             "CrashLoopBackOff after OOMKilled (exit code 137): raise its memory limit",
         ),
+        (
+            json!({ "exitCode": 137, "reason": "OOMKilled", "message":
+                "{\"message\":\"the member died repeatedly while applying log entry 7\"}\nlater\n" }),
+            "CrashLoopBackOff after OOMKilled (exit code 137): the member died repeatedly while applying log entry 7",
+        ),
     ] {
         formed.set_terminated(1, ended);
         assert_eq!(
