@@ -46,7 +46,7 @@ impl World {
     }
 
     fn deliver(&mut self, number: usize, at: usize) {
-        let hub = &mut self.process(at).hub;
+        let hub = &self.process(at).hub;
         let (next, published) = (hub.next(number as u64), hub.revision());
         let was_idle = std::mem::replace(&mut self.kind.watchers[number].is_idle, next.is_none());
         assert!(
@@ -56,7 +56,8 @@ impl World {
         let (changes, reached) = match next {
             // A progress notification.
             None => (Vec::new(), published),
-            Some((_, Delivery::Changes(changes))) => {
+            Some((id, Delivery::Changes(changes, reached))) => {
+                self.process(at).hub.advance(number as u64, id, reached);
                 let reached = changes.last().map_or(0, |last| last.revision);
                 (changes, reached)
             }

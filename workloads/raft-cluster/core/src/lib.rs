@@ -54,7 +54,7 @@ pub use interval::Interval;
 pub use key_range::KeyRange;
 pub use lease::MAX_TTL_SECONDS;
 pub use limits::Limits;
-pub use machine::KeyValue;
+pub use machine::{KeyValue, MAX_RESPONSE_BYTES};
 pub use maintenance::{Maintenance, MaintenanceConfig, MemberFacts};
 #[cfg(feature = "planted-bugs")]
 pub use planted::{Bug, plant};

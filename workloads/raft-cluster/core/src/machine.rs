@@ -23,7 +23,7 @@ use crate::table::{Table, TxnTable};
 use crate::{auth, batch, compaction, expiry, hash_check, history, import, lease, txn};
 
 /// The most that a write returns. The response must fit into one peer message.
-const MAX_RESPONSE_BYTES: usize = 16 << 20;
+pub const MAX_RESPONSE_BYTES: usize = 16 << 20;
 
 /// The state machine of a RaftCluster.
 #[derive(Clone, Copy, Debug, Default)]
@@ -54,6 +54,13 @@ impl StateMachine for KeyValue {
             Ok(Decoded::Batch(command)) => command.needs_space(),
             Ok(Decoded::Proposal(proposal)) => proposal.op.is_none_or(|op| op.needs_space()),
             Ok(Decoded::Invalid(_)) | Err(_) => true,
+        }
+    }
+
+    fn operation(&self, command: &Bytes) -> &'static str {
+        match decode(command.clone()) {
+            Ok(Decoded::Proposal(Proposal { op: Some(op) })) => op.name(),
+            _ => "HTTP write",
         }
     }
 

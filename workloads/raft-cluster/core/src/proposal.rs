@@ -168,6 +168,27 @@ impl Proposal {
 }
 
 impl Op {
+    /// The name for diagnostics.
+    pub(crate) fn name(&self) -> &'static str {
+        match self {
+            Self::Put(_) => "Put",
+            Self::DeleteRange(_) => "DeleteRange",
+            Self::Txn(_) => "Txn",
+            Self::Compact(_) => "Compact",
+            Self::LeaseGrant(_) => "LeaseGrant",
+            Self::LeaseRevoke(_) => "LeaseRevoke",
+            Self::LeaseRenew(_) => "LeaseRenew",
+            Self::Alarm(_) => "Alarm",
+            Self::Initialize(_) => "Initialize",
+            Self::Tick(_) => "lease expiry or compaction",
+            Self::Import(_) => "Import",
+            Self::ReportDisk(_) => "ReportDisk",
+            Self::Auth(_) => "Auth",
+            Self::StartHashCheck(_) => "StartHashCheck",
+            Self::ReportHash(_) => "ReportHash",
+        }
+    }
+
     /// Whether members propose it on their own, without a client's credentials.
     pub(crate) fn is_internal(&self) -> bool {
         matches!(

@@ -168,7 +168,9 @@ fn options(
         heartbeat_interval: Duration::from_millis(settings.heartbeat_interval_ms),
         lag_bound_entries: settings.lag_bound_entries,
         max_pending_requests: settings.max_pending_requests + RESERVED_REQUESTS,
-        max_pending_bytes: settings.max_pending_command_bytes(),
+        max_pending_bytes: settings
+            .max_pending_command_bytes()
+            .min(memory.pending_commands()),
         request_timeout: settings.request_timeout(),
         max_sessions: settings.max_sessions as u64,
         compact_after_entries: settings.compact_after_entries,

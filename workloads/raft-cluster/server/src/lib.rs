@@ -19,6 +19,7 @@ mod mutex;
 mod program;
 mod refusals;
 mod replica;
+mod reply_memory;
 mod settings;
 mod status;
 mod surface;

@@ -9,6 +9,7 @@ use quorate_member_runtime::{ClientListener, Member};
 use quorate_multi_raft::GroupStatusSource;
 use quorate_multi_raft::admin::Admin;
 use quorate_multi_raft::lifecycle::{probe_liveness, run_until};
+use quorate_server_base::client_memory;
 use quorate_server_base::conn::ClientAuth;
 use quorate_server_base::http_listeners::{ADMIN_MAX_CONNECTIONS, HttpListener};
 
@@ -17,6 +18,7 @@ use crate::build_variant::Build;
 use crate::group::{self, FdBudget};
 use crate::http::{Api, authenticated};
 use crate::local_group::LocalGroup;
+use crate::memory::MemoryPlan;
 use crate::replica::Replica;
 use crate::settings::MemberSettings;
 use crate::status::StatusReporter;
@@ -30,6 +32,8 @@ const WRITE_DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// Runs the member until shutdown (`Ok`) or a fatal error.
 pub async fn run(settings: MemberSettings, build: Build) -> anyhow::Result<()> {
     let member = Member::start(build.kind(), &settings.common)?;
+    let memory = MemoryPlan::new(settings.common.memory_budget());
+    client_memory::configure(memory.clients(settings.max_pending_bytes));
     member
         .open_volume(&settings.data_dir, settings.free_space_reserve_bytes)
         .await?;

@@ -2,17 +2,25 @@
 //!
 //! | Use | Percent |
 //! |---|---|
-//! | block cache | 16 |
-//! | row cache | 4 |
+//! | block cache | 10 |
+//! | row cache | 3 |
 //! | three memtables | 12 |
-//! | the Raft log between two compactions | 20 |
-//! | entries that a follower has yet to apply | 12 |
-//! | the watch feed | 8 |
+//! | the Raft log between two compactions | 12 |
+//! | entries that a follower has yet to apply | 10 |
+//! | the watch feed | 6 |
+//! | connections | 20 |
+//! | requests | 6 |
+//! | replies and watch events | 12 |
 //!
-//! The rest is for requests in flight, the entries kept after a compaction, and the chunks of a snapshot.
+//! The rest is for the copies of a request in the log and the store, the entries kept after a
+//! compaction, and the chunks of a snapshot.
 
+use quorate_server_base::client_memory::Limits;
 use quorate_server_base::memory_budget::MemoryBudget;
 use quorate_wire::raft_cluster::COMPACT_AFTER_BYTES;
+
+/// Room for the largest command, which is a step of an import.
+const MIN_PENDING_COMMAND_BYTES: usize = 16 << 20;
 
 /// The sizes of a member's caches and buffers, in bytes.
 #[derive(Clone, Copy, Debug)]
@@ -26,20 +34,40 @@ pub struct MemoryPlan {
     /// The recent changes for watchers, while the store keeps no history.
     pub watch_feed: usize,
     log: usize,
+    clients: Limits,
 }
 
 impl MemoryPlan {
     pub fn new(budget: MemoryBudget) -> Self {
         Self {
-            block_cache: budget.share(16),
+            block_cache: budget.share(10),
             // Each purge of the history visits every cached row, on the thread that applies writes.
-            row_cache: budget.share(4).min(32 << 20),
+            row_cache: budget.share(3).min(32 << 20),
             // A nearly full volume must still have room for all memtables.
             write_buffer: budget.share(4).min(16 << 20),
-            unapplied_entries: budget.share(12),
-            watch_feed: budget.share(8),
-            log: budget.share(20),
+            unapplied_entries: budget.share(10),
+            watch_feed: budget.share(6),
+            log: budget.share(12),
+            clients: Limits {
+                requests: budget.share(6),
+                ..Limits::new(budget)
+            },
         }
+    }
+
+    /// The memory for clients, which both APIs share.
+    pub fn clients(&self, max_pending_bytes: usize) -> Limits {
+        Limits {
+            requests: self.clients.requests.min(max_pending_bytes),
+            replies: self.clients.replies.min(max_pending_bytes),
+            ..self.clients
+        }
+    }
+
+    /// The limit on commands that wait for the group. They outlive the reservation of a client
+    /// that gives up, as all clients do while there is no quorum.
+    pub fn pending_commands(&self) -> usize {
+        (2 * self.clients.requests).max(MIN_PENDING_COMMAND_BYTES)
     }
 
     /// The log size that triggers compaction. The default yields to the budget; any other setting does not.
@@ -64,13 +92,13 @@ mod tests {
         assert!(small.block_cache <= 32 * MIB && small.watch_feed <= 16 * MIB);
         assert!(small.row_cache <= 8 * MIB && small.write_buffer <= 8 * MIB);
         let large = MemoryPlan::new(MemoryBudget::new(4 << 30));
-        assert!(large.block_cache > 600 * MIB && large.row_cache == 32 * MIB);
+        assert!(large.block_cache > 400 * MIB && large.row_cache == 32 * MIB);
     }
 
     #[test]
     fn only_the_default_log_size_yields_to_the_budget() {
         let small = MemoryPlan::new(MemoryBudget::default());
-        assert_eq!(small.compact_after_bytes(64 << 20) >> 20, 38);
+        assert_eq!(small.compact_after_bytes(64 << 20) >> 20, 23);
         assert_eq!(small.compact_after_bytes(100 << 20), 100 << 20);
         let large = MemoryPlan::new(MemoryBudget::new(1 << 30));
         assert_eq!(large.compact_after_bytes(64 << 20), 64 << 20);

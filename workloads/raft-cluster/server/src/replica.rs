@@ -135,6 +135,10 @@ impl StateMachine for Replica {
         KeyValue.needs_space(command)
     }
 
+    fn operation(&self, command: &Bytes) -> &'static str {
+        KeyValue.operation(command)
+    }
+
     fn restore_value(&self, key: &[u8], value: Bytes, index: u64) -> Result<Bytes, StateError> {
         KeyValue.restore_value(key, value, index)
     }

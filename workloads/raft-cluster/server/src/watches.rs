@@ -7,12 +7,14 @@ use std::time::Duration;
 use quorate_multi_raft::GroupAccess;
 use quorate_raft_cluster_core::watch::{Delivery, StreamId, WatchHub, WatchId};
 use quorate_raft_cluster_core::{Change, Compacted, Header, Interval, View};
+use quorate_server_base::client_memory::{self, Reservation, Use};
 use quorate_store::StateError;
-use tokio::sync::{Notify, Semaphore, watch};
+use tokio::sync::{Notify, Semaphore, SemaphorePermit, watch};
 use tokio::task::spawn_blocking;
 
 use crate::GROUP;
 use crate::mutex::lock;
+use crate::reply_memory;
 
 /// The limit on a member's watchers.
 pub const MAX_WATCHERS: usize = 500_000;
@@ -46,12 +48,25 @@ pub struct Subscription {
     watches: Arc<Watches>,
     id: StreamId,
     waker: Arc<Notify>,
+    /// The memory that was awaited for the next page.
+    reserved: Reservation,
+}
+
+/// A watcher's next changes, possibly none. Encode and drop them without waiting.
+#[derive(Default)]
+pub struct Page {
+    pub changes: Vec<Change>,
+    /// The memory for their encoding.
+    pub reservation: Reservation,
+    /// Bounds the pages in memory that were read from the history.
+    _permit: Option<SemaphorePermit<'static>>,
 }
 
 /// What a subscription has to report.
 pub enum Update {
-    /// A watcher's next changes, possibly none.
-    Changes(WatchId, Vec<Change>),
+    Changes(WatchId, Page),
+    /// The next page needs so many bytes. Send all earlier output, and call [`Subscription::reserve`].
+    NeedsMemory(usize),
     /// A watcher needs history that is gone, and was removed.
     Compacted(WatchId, Compacted),
     /// All watchers have everything up to this revision.
@@ -109,6 +124,7 @@ impl Watches {
             watches: self.clone(),
             id,
             waker: state.wakers.entry(id).or_default().clone(),
+            reserved: Reservation::default(),
         }
     }
 
@@ -152,38 +168,65 @@ impl Subscription {
         self.waker.notified().await;
     }
 
-    /// The next update. It waits only for the disk.
-    pub async fn next(&self, group: &impl GroupAccess) -> Result<Update, StateError> {
-        let (id, range, after) = {
-            let hub = &mut lock(&self.watches.state).hub;
+    /// Waits for the memory of the next page.
+    pub async fn reserve(&mut self, bytes: usize) {
+        self.reserved = client_memory::global().reserve(Use::Reply, bytes).await;
+    }
+
+    /// The next update. It waits only for the disk. `size` is the memory that a watcher's changes
+    /// take when they are encoded. Changes that do not fit are dropped and read again later, so a
+    /// waiting watcher holds nothing.
+    pub async fn next(
+        &mut self,
+        group: &impl GroupAccess,
+        size: impl Fn(WatchId, &[Change]) -> usize,
+    ) -> Result<Update, StateError> {
+        let mut reservation = std::mem::take(&mut self.reserved);
+        let (id, delivery) = {
+            let hub = &lock(&self.watches.state).hub;
             match hub.next(self.id) {
                 None => return Ok(Update::Synced(hub.revision())),
-                Some((id, Delivery::Changes(changes))) => return Ok(Update::Changes(id, changes)),
-                Some((id, Delivery::Backfill { range, after })) => (id, range, after),
+                Some(next) => next,
             }
         };
-        let permit = BACKFILL_PERMITS.acquire().await;
-        let Some(view) = group.view()? else {
-            drop(permit);
-            tokio::time::sleep(INSTALL_POLL_INTERVAL).await;
-            return Ok(Update::Changes(id, Vec::new()));
+        let (changes, reached, permit) = match delivery {
+            Delivery::Changes(changes, reached) => (changes, reached, None),
+            Delivery::Backfill { range, after } => {
+                let permit = BACKFILL_PERMITS.acquire().await.ok();
+                let Some(view) = group.view()? else {
+                    drop((permit, reservation));
+                    tokio::time::sleep(INSTALL_POLL_INTERVAL).await;
+                    return Ok(Update::Changes(id, Page::default()));
+                };
+                let read = spawn_blocking(move || {
+                    let view = View::new(&*view, GROUP);
+                    (view.changes(after, &|key| range.contains(key)), permit)
+                });
+                let (read, permit) = read.await.expect("reading the history does not panic");
+                match read? {
+                    Ok((changes, reached)) => (changes, reached, permit),
+                    Err(compacted) => {
+                        self.remove(id);
+                        return Ok(Update::Compacted(id, compacted));
+                    }
+                }
+            }
         };
-        let read = spawn_blocking(move || {
-            let _permit = permit;
-            View::new(&*view, GROUP).changes(after, &|key| range.contains(key))
-        });
-        Ok(
-            match read.await.expect("reading the history does not panic")? {
-                Ok((changes, reached)) => {
-                    lock(&self.watches.state).hub.advance(self.id, id, reached);
-                    Update::Changes(id, changes)
-                }
-                Err(compacted) => {
-                    self.remove(id);
-                    Update::Compacted(id, compacted)
-                }
-            },
-        )
+        // A page that has grown since it was measured overdraws, or it might never get its turn.
+        if reservation.bytes() == 0 {
+            let bytes = size(id, &changes);
+            let Ok(reserved) = reply_memory::try_reserve(bytes) else {
+                return Ok(Update::NeedsMemory(bytes));
+            };
+            reservation = reserved;
+        }
+        lock(&self.watches.state).hub.advance(self.id, id, reached);
+        let page = Page {
+            changes,
+            reservation,
+            _permit: permit,
+        };
+        Ok(Update::Changes(id, page))
     }
 }
 
@@ -192,5 +235,44 @@ impl Drop for Subscription {
         let mut state = lock(&self.watches.state);
         state.hub.close(self.id);
         state.wakers.remove(&self.id);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+
+    use super::*;
+    use crate::fake_group::FakeGroup;
+
+    #[tokio::test]
+    async fn changes_that_do_not_fit_are_delivered_later() {
+        const BYTES: usize = 1 << 20;
+        let (watches, group) = (Arc::new(Watches::new(BYTES)), FakeGroup::replying(vec![]));
+        let mut subscription = watches.subscribe();
+        assert!(subscription.add(0, Interval::key(b"a"), 0));
+        let changes = vec![Change {
+            revision: 1,
+            key: "a".into(),
+            stored: None,
+            previous: None,
+        }];
+        lock(&watches.state).hub.publish(changes.clone(), 1, BYTES);
+
+        let memory = client_memory::global();
+        let others = memory.charge(Use::Reply, memory.available(Use::Reply));
+        let update = subscription.next(&group, |_, _| BYTES).await.unwrap();
+        assert!(matches!(update, Update::NeedsMemory(BYTES)));
+        {
+            let mut reserved = pin!(subscription.reserve(BYTES));
+            assert!(futures::poll!(&mut reserved).is_pending());
+            drop(others);
+            reserved.await;
+        }
+        let update = subscription.next(&group, |_, _| BYTES).await.unwrap();
+        assert!(matches!(update, Update::Changes(0, page)
+            if page.changes == changes && page.reservation.bytes() == BYTES));
+        let update = subscription.next(&group, |_, _| BYTES).await.unwrap();
+        assert!(matches!(update, Update::Synced(1)));
     }
 }

@@ -23,12 +23,13 @@ pub type StreamId = u64;
 /// Identifies a watcher within its stream.
 pub type WatchId = i64;
 
-/// The next step of one watcher.
+/// The next step of one watcher. It is offered again until the caller calls [`WatchHub::advance`],
+/// so a caller that has no memory for the changes can drop them.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Delivery {
-    /// Changes to send, possibly none.
-    Changes(Vec<Change>),
-    /// The caller must read [`crate::View::changes`], and then call [`WatchHub::advance`].
+    /// Changes to send, possibly none, and the revision up to which they are complete.
+    Changes(Vec<Change>, u64),
+    /// The caller must read [`crate::View::changes`].
     Backfill {
         /// The watched keys.
         range: Interval,
@@ -174,13 +175,12 @@ impl WatchHub {
 
     /// The next step of a stream. `None` means that all its watchers have everything up to
     /// [`Self::revision`], which may then be reported as progress.
-    pub fn next(&mut self, stream: StreamId) -> Option<(WatchId, Delivery)> {
-        let found = self.streams.get_mut(&stream)?;
+    pub fn next(&self, stream: StreamId) -> Option<(WatchId, Delivery)> {
+        let found = self.streams.get(&stream)?;
         let mut later = found
             .unsynced
             .range((Excluded(found.last_served), Unbounded));
         let id = *later.next().or(found.unsynced.first())?;
-        found.last_served = id;
         let Watcher {
             range,
             after,
@@ -196,8 +196,7 @@ impl WatchHub {
                 },
             ));
         };
-        self.advance(stream, id, reached);
-        Some((id, Delivery::Changes(changes)))
+        Some((id, Delivery::Changes(changes, reached)))
     }
 
     /// Records that a watcher has everything up to `reached`.
@@ -205,6 +204,7 @@ impl WatchHub {
         let found = self.streams.get_mut(&stream).expect("the stream exists");
         let watcher = found.watchers.get_mut(&id).expect("the watcher exists");
         watcher.after = watcher.after.max(reached);
+        found.last_served = id;
         if watcher.after >= watcher.through {
             found.unsynced.remove(&id);
         }

@@ -37,7 +37,10 @@ fn an_idle_watcher_needs_no_history() {
     }
     let changes = vec![change(10, "a".into())];
     assert_eq!(hub.publish(changes.clone(), 10, 0), [1]);
-    assert_eq!(hub.next(1), Some((0, Delivery::Changes(changes))));
+    let delivery = Some((0, Delivery::Changes(changes, 10)));
+    assert_eq!(hub.next(1), delivery);
+    assert_eq!(hub.next(1), delivery, "it was not taken");
+    hub.advance(1, 0, 10);
     assert_eq!(hub.next(1), None);
 }
 
@@ -58,7 +61,10 @@ proptest! {
             hub.publish(if skip == 0 { Vec::new() } else { changes }, revision, feed_bytes);
             for _ in 0..deliveries {
                 match hub.next(1) {
-                    Some((id, Delivery::Changes(changes))) => watchers[id as usize].2.extend(changes),
+                    Some((id, Delivery::Changes(changes, reached))) => {
+                        watchers[id as usize].2.extend(changes);
+                        hub.advance(1, id, reached);
+                    }
                     Some((id, Delivery::Backfill { range, after })) => {
                         watchers[id as usize].2.extend(matching(&history, &range, after));
                         hub.advance(1, id, revision);

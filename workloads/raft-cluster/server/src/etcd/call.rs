@@ -12,6 +12,7 @@ use quorate_etcd_proto::{Empty, EtcdError, ResponseHeader};
 use quorate_multi_raft::GroupAccess;
 use quorate_multi_raft_core::{Outcome, Refused, Reply, Request};
 use quorate_raft_cluster_core::{Op, OpResponse, Output};
+use quorate_server_base::http::admission::Admitted;
 use quorate_server_base::trace::TraceContext;
 use tonic::Code;
 
@@ -26,7 +27,7 @@ pub type Chunks = BoxStream<'static, Result<Bytes>>;
 
 /// A client's messages, without their gRPC prefix.
 pub enum Input {
-    Message(Bytes),
+    Message(Bytes, Admitted),
     Stream(Chunks),
 }
 

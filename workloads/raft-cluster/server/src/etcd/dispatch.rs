@@ -80,9 +80,12 @@ impl Call {
             Box::pin(self.prepare(method.needs == Needs::Root)).await?;
         }
         let interrupted = (!is_short).then(|| self.interrupted().boxed());
-        let handled = match (&method.handler, input) {
-            (Handler::Message(handle), Input::Message(message)) => handle(self, message),
-            (Handler::Stream(handle), Input::Stream(requests)) => handle(self, requests),
+        let (handled, _admitted) = match (&method.handler, input) {
+            // A call such as `Lock` may wait for ever, and must not count as a pending request.
+            (Handler::Message(handle), Input::Message(message, admitted)) => {
+                (handle(self, message), is_short.then_some(admitted))
+            }
+            (Handler::Stream(handle), Input::Stream(requests)) => (handle(self, requests), None),
             _ => unreachable!("a transport reads the input that the handler takes"),
         };
         let Some(mut interrupted) = interrupted else {
@@ -111,9 +114,9 @@ impl Call {
 
 fn measure_input(input: Input, bytes: &IntCounter) -> Input {
     match input {
-        Input::Message(message) => {
+        Input::Message(message, admitted) => {
             bytes.inc_by(message.len() as u64);
-            Input::Message(message)
+            Input::Message(message, admitted)
         }
         Input::Stream(messages) => Input::Stream(count_bytes(messages, bytes)),
     }

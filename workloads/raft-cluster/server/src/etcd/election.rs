@@ -43,7 +43,7 @@ pub async fn lock(call: &Call, LockRequest { name, lease }: LockRequest) -> Resu
 
 pub async fn unlock(call: &Call, request: UnlockRequest) -> Result<HeaderResponse> {
     Ok(HeaderResponse {
-        header: kv::delete_range(call, delete(request.key)).await?.header,
+        header: kv::write_delete(call, delete(request.key)).await?.0.header,
     })
 }
 
@@ -65,7 +65,7 @@ pub async fn proclaim(call: &Call, request: ProclaimRequest) -> Result<HeaderRes
         lease,
         ..PutRequest::default()
     };
-    let response = kv::write_txn(
+    let (response, _) = kv::write_txn(
         call,
         guarded(key, CompareTarget::Create, rev, Request::RequestPut(put)),
     )
@@ -87,7 +87,7 @@ pub async fn resign(call: &Call, request: ResignRequest) -> Result<HeaderRespons
         Request::RequestDeleteRange(delete(key)),
     );
     Ok(HeaderResponse {
-        header: kv::write_txn(call, txn).await?.header,
+        header: kv::write_txn(call, txn).await?.0.header,
     })
 }
 
@@ -214,7 +214,7 @@ impl Contender {
             prev_kv: true,
             ..PutRequest::default()
         };
-        let written = kv::put(&call, put).await?;
+        let (written, _) = kv::write_put(&call, put).await?;
         let mod_revision = written.header.expect("a response has a header").revision;
         let rev = written
             .prev_kv
@@ -287,7 +287,7 @@ async fn read(call: &Call, query: RangeRequest) -> Result<(u64, Vec<KeyValue>)> 
 
 /// Waits for a revision after `after` in which one of the keys may have changed.
 async fn next_change(call: &Call, keys: Vec<Interval>, after: u64) -> Result<u64> {
-    let subscription = call.server.replica.watches.subscribe();
+    let mut subscription = call.server.replica.watches.subscribe();
     if !(0..)
         .zip(keys)
         .all(|(id, keys)| subscription.add(id, keys, after))
@@ -296,12 +296,13 @@ async fn next_change(call: &Call, keys: Vec<Interval>, after: u64) -> Result<u64
     }
     loop {
         match subscription
-            .next(&call.server.group)
+            .next(&call.server.group, |_, _| 0)
             .await
             .map_err(|error| call.server.failed(error))?
         {
-            Update::Changes(_, changes) if changes.is_empty() => {}
-            Update::Changes(_, changes) => return Ok(changes[0].revision),
+            Update::Changes(_, page) if page.changes.is_empty() => {}
+            Update::Changes(_, page) => return Ok(page.changes[0].revision),
+            Update::NeedsMemory(_) => unreachable!("nothing is encoded"),
             Update::Compacted(_, compacted) => return Ok(compacted.0),
             Update::Synced(_) => subscription.changed().await,
         }

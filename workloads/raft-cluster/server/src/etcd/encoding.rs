@@ -11,6 +11,10 @@ use quorate_raft_cluster_core::Change;
 /// The size at which output is handed to the connection.
 pub const CHUNK_BYTES: usize = 64 << 10;
 
+/// The most that an event and a `WatchResponse` take besides their pairs.
+const EVENT_OVERHEAD_BYTES: usize = 20;
+const RESPONSE_OVERHEAD_BYTES: usize = 64;
+
 /// The field numbers of `KeyValue.key`, `RangeResponse.kvs`, `Event` and `WatchResponse.events`.
 const KEY: u32 = 1;
 pub const KVS: u32 = 2;
@@ -31,10 +35,21 @@ pub fn put_pair(out: &mut Vec<u8>, field: u32, key: &[u8], stored: &[u8]) {
     out.extend_from_slice(stored);
 }
 
+/// An estimate of what [`put_watch_response`] appends for these changes.
+pub fn events_len(changes: &[Change], with_previous: bool) -> usize {
+    let events = changes.iter().map(|change| {
+        let stored = change.stored.as_deref().unwrap_or_default();
+        let previous = change.previous.as_ref().filter(|_| with_previous);
+        EVENT_OVERHEAD_BYTES
+            + pair_len(&change.key, stored)
+            + previous.map_or(0, |it| pair_len(&change.key, it))
+    });
+    RESPONSE_OVERHEAD_BYTES + events.sum::<usize>()
+}
+
 /// Appends a gRPC message: `response`, with an event for each change.
 pub fn put_watch_response(out: &mut Vec<u8>, response: &WatchResponse, changes: &[Change]) {
     let start = out.len();
-    out.reserve(PREFIX + response.encoded_len() + changes.iter().map(Change::size).sum::<usize>());
     out.extend_from_slice(&prefix(0));
     response.encode_raw(out);
     for Change {

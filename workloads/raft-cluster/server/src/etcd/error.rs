@@ -5,6 +5,7 @@ use quorate_etcd_proto::EtcdError;
 use quorate_grpc::unary::ReadError;
 use quorate_multi_raft::problems;
 use quorate_multi_raft_core::{Refused, Reply};
+use quorate_server_base::client_memory::Exhausted;
 use quorate_server_base::http::refusal::cause_of_grpc_code;
 use quorate_server_base::refusals::{self, Cause};
 use tonic::{Code, Status};
@@ -77,6 +78,14 @@ impl From<EtcdError> for Error {
     }
 }
 
+/// etcd's clients recognize overload by this text.
+impl From<Exhausted> for Error {
+    fn from(_: Exhausted) -> Self {
+        // The budget has counted the refusal, with its remedy.
+        Self(Self::from(EtcdError::TooManyRequests).0, None)
+    }
+}
+
 impl From<prost::DecodeError> for Error {
     fn from(error: prost::DecodeError) -> Self {
         Self::other(Code::InvalidArgument, error)
@@ -87,6 +96,9 @@ impl From<ReadError> for Error {
     fn from(error: ReadError) -> Self {
         match error {
             ReadError::TooLong => EtcdError::RequestTooLarge.into(),
+            ReadError::Failed(status) if status.code() == Code::ResourceExhausted => {
+                EtcdError::TooManyRequests.into()
+            }
             ReadError::Failed(status) => status.into(),
         }
     }

@@ -26,7 +26,9 @@ use super::call::{Call, Chunks, CommonName, Input, Response};
 use super::error::{Error, Result};
 use super::methods::{Kind, METHODS, Method};
 use super::server::Server;
+use super::stalls::Stalls;
 use super::{VERSION, json};
+use crate::reply_memory::{self, UNCOUNTED_BYTES};
 
 pub fn table() -> anyhow::Result<RouteTable<Arc<Server>>> {
     let pool = DescriptorPool::decode(DESCRIPTORS)?;
@@ -45,11 +47,12 @@ pub fn table() -> anyhow::Result<RouteTable<Arc<Server>>> {
             .methods()
             .find(|it| it.name() == name)
             .context(method.path)?;
-        let handler = move |State(server), Extension(name), request: Request| {
+        let handler = move |State(server), Extension(name), Extension(stalls), request: Request| {
             serve(
                 Call::new(server, request.headers(), name),
                 method,
                 types,
+                stalls,
                 request,
             )
         };
@@ -96,19 +99,26 @@ async fn serve(
     call: Call,
     method: &'static Method,
     types: MethodDescriptor,
+    stalls: Stalls,
     request: Request,
 ) -> HttpResponse {
     let (input, output) = (
         read(call.server.clone(), method, types.input(), request),
         types.output(),
     );
+    let split = |chunks| Body::from_stream(stalls.split(chunks).map_err(|error| error.0));
     let body = match call.run(method, input).await {
         Err(error) => return failure(&error),
-        Ok(Response::Message(message)) => {
-            json::print(&output, &message[PREFIX..]).to_string().into()
-        }
-        Ok(Response::Range(head, entries)) => range_body(output, &head, entries),
-        Ok(Response::Stream(chunks)) => stream_body(output, chunks),
+        Ok(Response::Message(message)) => match convert("", &output, &message[PREFIX..], "") {
+            json if json.len() <= UNCOUNTED_BYTES => json.into(),
+            json => split(stream::iter([Ok(json)]).boxed()),
+        },
+        Ok(Response::Range(head, entries)) => split(range_body(output, &head, entries)),
+        Ok(Response::Stream(chunks)) => Body::from_stream(
+            stalls
+                .track_whole(stream_body(output, chunks))
+                .map_err(|it| it.0),
+        ),
     };
     ([(CONTENT_TYPE, "application/json")], body).into_response()
 }
@@ -129,7 +139,7 @@ async fn read(
         _ => invalid(error.problem.detail),
     };
     let (limit, name) = (server.settings.max_batch_bytes, "max-batch-bytes");
-    let _admitted = server
+    let mut admitted = server
         .reader
         .admission
         .admit(
@@ -139,6 +149,7 @@ async fn read(
             "body",
             name,
         )
+        .await
         .map_err(refused)?;
     let body = body::read(
         request.into_body(),
@@ -148,6 +159,7 @@ async fn read(
     )
     .await
     .map_err(refused)?;
+    admitted.shrink(body.len());
     let mut messages: Vec<Bytes> = Vec::new();
     for value in serde_json::Deserializer::from_slice(&body).into_iter::<Value>() {
         let value = value.map_err(|error| invalid(format!("invalid JSON: {error}")))?;
@@ -164,46 +176,55 @@ async fn read(
     if messages.len() > 1 {
         return Err(invalid("this method takes one JSON object".into()));
     }
-    Ok(Input::Message(messages.pop().unwrap_or_default()))
+    Ok(Input::Message(messages.pop().unwrap_or_default(), admitted))
 }
 
-fn range_body(descriptor: MessageDescriptor, head: &[u8], entries: Chunks) -> Body {
+/// Converts a message. Its reservation admitted it, and the larger JSON is counted in its place.
+fn convert(before: &str, descriptor: &MessageDescriptor, message: &[u8], after: &str) -> Bytes {
+    let mut out = Vec::with_capacity(message.len() / 2 * 3);
+    out.extend_from_slice(before.as_bytes());
+    json::write(&mut out, descriptor, message);
+    out.extend_from_slice(after.as_bytes());
+    reply_memory::charge(out)
+}
+
+fn range_body(descriptor: MessageDescriptor, head: &[u8], entries: Chunks) -> Chunks {
     let head = json::print(&descriptor, &head[PREFIX..]).to_string();
     let head = format!("{},\"kvs\":[", &head[..head.len() - 1]);
     let mut separator = "";
-    let entries = entries.map_err(|error| error.0).map_ok(move |entries| {
+    let entries = entries.map_ok(move |entries| {
         let array = json::print(&descriptor, &entries)["kvs"].to_string();
-        [
-            std::mem::replace(&mut separator, ","),
-            &array[1..array.len() - 1],
-        ]
-        .concat()
+        let separator = std::mem::replace(&mut separator, ",");
+        reply_memory::charge([separator, &array[1..array.len() - 1]].concat())
     });
-    Body::from_stream(
-        stream::iter([Ok(head)])
-            .chain(entries)
-            .chain(stream::iter([Ok("]}".into())])),
-    )
+    stream::iter([Ok(head.into())])
+        .chain(entries)
+        .chain(stream::iter([Ok("]}".into())]))
+        .boxed()
 }
 
 /// One line per message. Each is an HTTP chunk of its own, because some clients parse by chunk.
-fn stream_body(descriptor: MessageDescriptor, chunks: Chunks) -> Body {
+fn stream_body(descriptor: MessageDescriptor, chunks: Chunks) -> Chunks {
     let lines = stream::unfold(Some((descriptor, chunks, Bytes::new())), async |state| {
         let (descriptor, mut chunks, mut rest) = state?;
         if rest.is_empty() {
             rest = match chunks.next().await? {
                 Ok(chunk) => chunk,
-                Err(error) => return Some((json!({ "error": describe(&error) }), None)),
+                Err(error) => {
+                    let line = format!("{}\n", json!({ "error": describe(&error) }));
+                    return Some((line.into(), None));
+                }
             };
         }
         let length = rest.get_uint(PREFIX) as usize;
-        let result = json::print(&descriptor, &rest.split_to(length));
-        Some((
-            json!({ "result": result }),
-            Some((descriptor, chunks, rest)),
-        ))
+        let line = convert(r#"{"result":"#, &descriptor, &rest.split_to(length), "}\n");
+        if rest.is_empty() {
+            // Even an empty slice keeps its chunk reserved.
+            rest = Bytes::new();
+        }
+        Some((line, Some((descriptor, chunks, rest))))
     });
-    Body::from_stream(lines.map(|line| Ok::<_, std::convert::Infallible>(format!("{line}\n"))))
+    lines.map(Ok).boxed()
 }
 
 fn failure(error: &Error) -> HttpResponse {

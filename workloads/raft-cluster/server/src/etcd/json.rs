@@ -1,10 +1,16 @@
 //! Converts between JSON and protobuf as etcd's gateway does: original field names, 64-bit integers
 //! as strings, bytes in base64, and no default values.
 
+use std::collections::BTreeMap;
+
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
+use prost::encoding::{DecodeContext, decode_key, decode_varint, skip_field};
 use prost_reflect::{DynamicMessage, Kind, MessageDescriptor, Value};
 use serde_json::Value as Json;
+
+/// A larger message is converted in parts, because a JSON value takes up to 50 times its size.
+const MAX_PRINTED_BYTES: usize = 64 << 10;
 
 /// Parses a message. Unknown fields are skipped, as in etcd: Patroni, for one, sends some.
 pub fn parse(descriptor: &MessageDescriptor, json: &Json) -> Result<DynamicMessage, String> {
@@ -81,6 +87,59 @@ pub fn print(descriptor: &MessageDescriptor, encoded: &[u8]) -> Json {
     )
 }
 
+/// Like [`print`], and appends the text.
+pub fn write(out: &mut Vec<u8>, descriptor: &MessageDescriptor, encoded: &[u8]) {
+    let (own, nested) = if encoded.len() > MAX_PRINTED_BYTES {
+        split_nested(descriptor, encoded).expect("a response matches its descriptor")
+    } else {
+        (encoded.to_vec(), BTreeMap::new())
+    };
+    serde_json::to_writer(&mut *out, &print(descriptor, &own)).expect("a JSON value is encodable");
+    // Reopen the object.
+    out.pop();
+    for (number, messages) in nested {
+        let field = descriptor.get_field(number).expect("the field was found");
+        let kind = field.kind();
+        if out.last() != Some(&b'{') {
+            out.push(b',');
+        }
+        out.extend(format!("\"{}\":", field.name()).bytes());
+        out.extend(field.is_list().then_some(b'['));
+        for (at, message) in messages.into_iter().enumerate() {
+            out.extend((at > 0).then_some(b','));
+            write(out, kind.as_message().expect("it is a message"), message);
+        }
+        out.extend(field.is_list().then_some(b']'));
+    }
+    out.push(b'}');
+}
+
+/// Nested messages by field number.
+type Nested<'a> = BTreeMap<u32, Vec<&'a [u8]>>;
+
+/// Separates the nested messages from a message's other fields.
+fn split_nested<'a>(
+    descriptor: &MessageDescriptor,
+    mut rest: &'a [u8],
+) -> Result<(Vec<u8>, Nested<'a>), prost::DecodeError> {
+    let (mut own, mut nested) = (Vec::new(), Nested::new());
+    while !rest.is_empty() {
+        let start = rest;
+        let (number, wire_type) = decode_key(&mut rest)?;
+        let field = descriptor.get_field(number);
+        if field.is_some_and(|it| it.kind().as_message().is_some()) {
+            let length = decode_varint(&mut rest)? as usize;
+            let message;
+            (message, rest) = rest.split_at(length);
+            nested.entry(number).or_default().push(message);
+        } else {
+            skip_field(wire_type, number, &mut rest, DecodeContext::default())?;
+            own.extend_from_slice(&start[..start.len() - rest.len()]);
+        }
+    }
+    Ok((own, nested))
+}
+
 fn print_message(message: &DynamicMessage) -> Json {
     message
         .fields()
@@ -129,6 +188,24 @@ mod tests {
             print(&txn, &parse(&txn, &given).unwrap().encode_to_vec()),
             expected
         );
+    }
+
+    #[test]
+    fn a_large_response_is_written_as_it_is_printed() {
+        let txn = pool()
+            .get_message_by_name("etcdserverpb.TxnResponse")
+            .unwrap();
+        let value = STANDARD.encode(vec![7; MAX_PRINTED_BYTES]);
+        let kvs = json!([{"key": "YQ==", "value": value}, {"key": "Yg=="}]);
+        let ranges = json!([{"response_range": {"kvs": kvs, "count": "2"}}, {"response_put": {}}]);
+        let expected = json!({"header": {"revision": "3"}, "succeeded": true, "responses": ranges});
+        let mut out = Vec::new();
+        write(
+            &mut out,
+            &txn,
+            &parse(&txn, &expected).unwrap().encode_to_vec(),
+        );
+        assert_eq!(serde_json::from_slice::<Json>(&out).unwrap(), expected);
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use prost::Message;
 use quorate_etcd_proto::permission::Type;
 use quorate_etcd_proto::request_op::Request;
 use quorate_etcd_proto::{
@@ -11,25 +12,54 @@ use quorate_etcd_proto::{
 };
 use quorate_grpc::unary::prefixed;
 use quorate_raft_cluster_core::{Op, Output, validate};
+use quorate_server_base::client_memory::Reservation;
 use tonic::Code;
 
 use super::call::{Call, Response, unexpected_output};
 use super::error::{Error, Result};
+use super::write_reply::Returned;
 use super::{large_delete, lease, range};
 use crate::access::Rights;
+use crate::reply_memory;
 
 const PURGE_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-pub async fn put(call: &Call, request: PutRequest) -> Result<PutResponse> {
+/// The response to a write, and the memory that was reserved for it.
+pub type Reserved<T> = (T, Reservation);
+
+pub async fn put(call: &Call, request: PutRequest) -> Result<Response> {
+    write_put(call, request).await.map(encode)
+}
+
+pub async fn delete_range(call: &Call, request: DeleteRangeRequest) -> Result<Response> {
+    write_delete(call, request).await.map(encode)
+}
+
+pub async fn txn(call: &Call, request: TxnRequest) -> Result<Response> {
+    if validate::is_read_only(&request) {
+        return Box::pin(read_txn(call, request)).await;
+    }
+    write_txn(call, request).await.map(encode)
+}
+
+fn encode((response, reservation): Reserved<impl Message>) -> Response {
+    Response::Message(reply_memory::attach(prefixed(&response), reservation))
+}
+
+pub async fn write_put(call: &Call, request: PutRequest) -> Result<Reserved<PutResponse>> {
     validate::put(&request)?;
     check_put(call, &call.current_rights().await?, &request)?;
+    let reservation = Returned::by_put(&request).reserve(call).await?;
     match call.propose(Op::Put(request)).await? {
-        (header, Output::Put(response)) => Ok(PutResponse { header, ..response }),
+        (header, Output::Put(response)) => Ok((PutResponse { header, ..response }, reservation)),
         _ => Err(unexpected_output()),
     }
 }
 
-pub async fn delete_range(call: &Call, request: DeleteRangeRequest) -> Result<DeleteRangeResponse> {
+pub async fn write_delete(
+    call: &Call,
+    request: DeleteRangeRequest,
+) -> Result<Reserved<DeleteRangeResponse>> {
     validate::delete_range(&request)?;
     check_write(
         &call.current_rights().await?,
@@ -37,34 +67,26 @@ pub async fn delete_range(call: &Call, request: DeleteRangeRequest) -> Result<De
         &request.range_end,
         request.prev_kv,
     )?;
-    match call.propose(Op::DeleteRange(request.clone())).await {
-        Ok((header, Output::DeleteRange(response))) => {
-            Ok(DeleteRangeResponse { header, ..response })
-        }
-        Ok(_) => Err(unexpected_output()),
+    let reservation = Returned::by_delete(&request).reserve(call).await?;
+    let response = match call.propose(Op::DeleteRange(request.clone())).await {
+        Ok((header, Output::DeleteRange(response))) => DeleteRangeResponse { header, ..response },
+        Ok(_) => return Err(unexpected_output()),
         Err(error)
             if error.is(EtcdError::DeleteTooLarge) || error.is(EtcdError::ResponseTooLarge) =>
         {
-            Box::pin(large_delete::delete(call, request)).await
+            Box::pin(large_delete::delete(call, request)).await?
         }
-        Err(error) => Err(error),
-    }
+        Err(error) => return Err(error),
+    };
+    Ok((response, reservation))
 }
 
-pub async fn txn(call: &Call, request: TxnRequest) -> Result<Response> {
-    if validate::is_read_only(&request) {
-        return Box::pin(read_txn(call, request)).await;
-    }
-    Ok(Response::Message(prefixed(
-        &write_txn(call, request).await?,
-    )))
-}
-
-pub async fn write_txn(call: &Call, request: TxnRequest) -> Result<TxnResponse> {
+pub async fn write_txn(call: &Call, request: TxnRequest) -> Result<Reserved<TxnResponse>> {
     validate::txn(&request, call.server.settings.max_batch_operations)?;
     check_txn(call, &call.current_rights().await?, &request)?;
+    let reservation = Returned::by_txn(&request).reserve(call).await?;
     match call.propose(Op::Txn(request)).await? {
-        (header, Output::Txn(response)) => Ok(TxnResponse { header, ..response }),
+        (header, Output::Txn(response)) => Ok((TxnResponse { header, ..response }, reservation)),
         _ => Err(unexpected_output()),
     }
 }

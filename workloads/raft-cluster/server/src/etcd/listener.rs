@@ -25,28 +25,30 @@ use quorate_grpc::tools::{self, HealthReporter};
 use quorate_member_runtime::{Member, Protocol};
 use quorate_multi_raft::GroupStatusSource;
 use quorate_server_base::accept::{Acceptor, Incoming};
+use quorate_server_base::client_memory::{self, Use};
 use quorate_server_base::client_tls::{ClientTls, common_name, watch_client_ca};
 use quorate_server_base::conn::Conn;
-use quorate_server_base::h2_stall::{StallDetector, TrackedBody};
 use quorate_server_base::http::grpc::is_call;
 use quorate_server_base::http::linger::{drain_body, linger};
 use quorate_server_base::http::origin_policy::OriginPolicy;
-use quorate_server_base::serve::{FIRST_HEADER_TIMEOUT, WRITE_TIMEOUT, protocols, transport};
+use quorate_server_base::serve::{CONNECTION_BYTES, FIRST_HEADER_TIMEOUT, protocols, transport};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tower_service::Service;
 
 use super::call::{Call, CommonName};
-use super::encoding::CHUNK_BYTES;
 use super::methods::METHODS;
 use super::server::{MAX_STREAMS, Server};
+use super::stalls::Stalls;
 use super::{gateway, grpc};
 use crate::mutex::lock;
 
 /// An HTTP/1 watch has no other way to find out that its client is gone.
 const TCP_KEEPALIVE: Duration = Duration::from_secs(60);
-/// Well above a stream's window, so that the unread requests of a slow watch block no other call.
-const CONNECTION_WINDOW: u32 = 4 << 20;
+/// What a connection's receive window has for the calls that are being read.
+const SPARE_WINDOW: usize = 4 << 20;
+/// HTTP/2's limit.
+const MAX_WINDOW: usize = i32::MAX as usize;
 
 struct Listener {
     server: Arc<Server>,
@@ -60,7 +62,7 @@ struct Listener {
 struct Connection {
     listener: Arc<Listener>,
     name: CommonName,
-    stalls: StallDetector,
+    stalls: Stalls,
     has_request: AtomicBool,
 }
 
@@ -106,6 +108,7 @@ pub fn serve(
     });
     let over_limit = metrics.refused.with_label_values(&["etcd", "limit"]);
     let acceptor = Acceptor {
+        connection_bytes: CONNECTION_BYTES,
         keepalive: Some(TCP_KEEPALIVE),
         on_over_limit: Some(Box::new(move || over_limit.inc())),
         ..Acceptor::new("etcd", port, tls, max_connections)
@@ -150,7 +153,7 @@ impl Listener {
         let connection = Arc::new(Connection {
             listener: self.clone(),
             name,
-            stalls: StallDetector::default(),
+            stalls: Stalls::default(),
             has_request: false.into(),
         });
         let executor = InlineExecutor::default();
@@ -158,7 +161,10 @@ impl Listener {
         let timed_out = async {
             tokio::time::sleep(FIRST_HEADER_TIMEOUT).await;
             if connection.has_request.load(Relaxed) {
-                connection.stalls.stalled(WRITE_TIMEOUT).await;
+                connection
+                    .stalls
+                    .stalled(self.server.is_contended.subscribe())
+                    .await;
             }
         };
         self.open.inc();
@@ -179,13 +185,15 @@ impl Connection {
         executor: InlineExecutor,
         watcher: Watcher,
     ) -> BoxFuture<'static, io::Result<()>> {
+        // Calls that wait for memory keep the start of their message in the window, and reserve it
+        // as connection memory. They must not fill the window, or no admitted call could be read.
+        let window = client_memory::global().limit(Use::Connection) + SPARE_WINDOW;
         let mut builder = protocols(executor, false);
         builder
             .http2()
             .auto_date_header(false)
             .max_concurrent_streams(MAX_STREAMS)
-            .max_send_buf_size(2 * CHUNK_BYTES)
-            .initial_connection_window_size(CONNECTION_WINDOW);
+            .initial_connection_window_size(window.min(MAX_WINDOW) as u32);
         let service = service_fn(move |request: http::Request<hyper::body::Incoming>| {
             self.has_request.store(true, Relaxed);
             self.clone().respond(request.map(Body::new))
@@ -225,9 +233,9 @@ impl Connection {
             }
             let is_h2 = request.version() == http::Version::HTTP_2;
             request.extensions_mut().insert(self.name.clone());
+            request.extensions_mut().insert(self.stalls.clone());
             let response = self.listener.routes.clone().call(request).await?;
-            Ok(response
-                .map(|body| Body::new(TrackedBody::new(body, is_h2.then(|| self.stalls.begin())))))
+            Ok(response.map(|body| if is_h2 { self.stalls.track(body) } else { body }))
         })
     }
 }

@@ -9,6 +9,7 @@ use super::call::{Call, Chunks, Response};
 use super::error::Result;
 use super::metrics::MethodLabels;
 use super::{auth, cluster, election, kv, lease, maintenance, range, snapshot, watch};
+use crate::reply_memory;
 
 pub struct Method {
     /// The gRPC path.
@@ -73,7 +74,7 @@ macro_rules! handler {
         Handler::Message(|call, request| {
             Box::pin(async move {
                 let response = $handle(&call, Message::decode(request)?).await?;
-                Ok(Response::Message(prefixed(&response)))
+                Ok(Response::Message(reply_memory::charge(prefixed(&response))))
             })
         })
     };
@@ -104,11 +105,11 @@ pub static METHODS: &[Method] = methods! {
     "/etcdserverpb.KV/Range" ["kv/range"]
         Unary Rights raw range::range,
     "/etcdserverpb.KV/Put" ["kv/put"]
-        Unary Rights unary kv::put,
+        Unary Rights raw kv::put,
     "/etcdserverpb.KV/Txn" ["kv/txn"]
         Unary Rights raw kv::txn,
     "/etcdserverpb.KV/DeleteRange" ["kv/deleterange"]
-        Unary Rights unary kv::delete_range,
+        Unary Rights raw kv::delete_range,
     "/etcdserverpb.KV/Compact" ["kv/compaction"]
         Slow Root unary kv::compact,
     "/etcdserverpb.Watch/Watch" ["watch"]

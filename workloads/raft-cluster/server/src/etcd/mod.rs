@@ -26,7 +26,9 @@ mod metrics;
 mod range;
 mod server;
 mod snapshot;
+mod stalls;
 mod watch;
+mod write_reply;
 
 use quorate_multi_raft::GroupMetrics;
 use quorate_server_base::metrics::Registry;

@@ -1,7 +1,8 @@
 //! `Range`, in bounded memory. A large response in key order is measured first, because gRPC sends
 //! its length ahead, and is then read from the same snapshot as fast as the client takes it. Other
-//! large responses are held in memory, within a budget.
+//! large responses are held whole, and must fit the memory for replies.
 
+use std::future::ready;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -12,14 +13,15 @@ use quorate_etcd_proto::range_request::{SortOrder, SortTarget};
 use quorate_etcd_proto::{EtcdError, RangeRequest, RangeResponse};
 use quorate_grpc::unary::{prefix, prefixed};
 use quorate_raft_cluster_core::{KeyRange, KvError, RecordMeta, View, passes_filters, validate};
+use quorate_server_base::client_memory::{self, Use};
 use quorate_store::Read;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::Semaphore;
 
 use super::call::{Call, Response};
 use super::encoding::{CHUNK_BYTES, KVS, pair_len, put_pair};
 use super::error::Result;
 use super::server::Server;
-use crate::GROUP;
+use crate::{GROUP, reply_memory};
 
 /// How much of a large range is read at once.
 const PAGE_BYTES: usize = 4 * CHUNK_BYTES;
@@ -37,12 +39,14 @@ pub async fn range(call: &Call, request: RangeRequest) -> Result<Response> {
     if !request.range_end.is_empty() {
         return Box::pin(scan(call.server.clone(), request)).await;
     }
-    let (header, response) = call.server.read(|view| view.range(&request, usize::MAX))?;
-    within_budget(
-        &call.server,
-        prefixed(&RangeResponse { header, ..response }),
-    )
-    .map(Response::Message)
+    let read = || {
+        let read = call.server.read(|view| view.range(&request, usize::MAX));
+        ready(read.map(|(header, response)| RangeResponse { header, ..response }))
+    };
+    let timeout = call.server.settings.request_timeout();
+    let (response, reservation) = reply_memory::read(timeout, read, Message::encoded_len).await?;
+    let message = reply_memory::attach(prefixed(&response), reservation);
+    Ok(Response::Message(message))
 }
 
 async fn scan(server: Arc<Server>, request: RangeRequest) -> Result<Response> {
@@ -51,47 +55,26 @@ async fn scan(server: Arc<Server>, request: RangeRequest) -> Result<Response> {
             .await
             .map(Response::Message);
     }
-    // Without a permit a small range is still answered, and a large one waits for its pages.
-    let permit = server.page_permits.clone().try_acquire_owned().ok();
-    let max_bytes = if permit.is_some() {
-        PAGE_BYTES
-    } else {
-        CHUNK_BYTES
-    };
     let open = move |server: &Server| {
-        Cursor::open(server, server.view()?, request, max_bytes)
-            .map_err(|error| server.failed(error))
+        Cursor::open(server, server.view()?, request).map_err(|error| server.failed(error))
     };
     let (head, cursor) = server.blocking(open).await?;
-    let permit = match (permit, cursor.remaining) {
-        (Some(_permit), 0) if head.len() > CHUNK_BYTES => {
-            return Ok(Response::Message(Bytes::from_owner(Counted {
-                message: head,
-                _permit,
-            })));
+    if cursor.remaining == 0 {
+        return Ok(Response::Message(head));
+    }
+    let pages = stream::try_unfold((server, cursor), async |(server, mut cursor)| {
+        if cursor.remaining == 0 {
+            return Ok(None);
         }
-        (_, 0) => return Ok(Response::Message(head)),
-        (Some(permit), _) => permit,
-        (None, _) => server
-            .page_permits
-            .clone()
-            .acquire_owned()
-            .await
-            .or(Err(EtcdError::Stopped))?,
-    };
-    let pages = stream::try_unfold(
-        (server, cursor, permit),
-        async |(server, mut cursor, permit)| {
-            if cursor.remaining == 0 {
-                return Ok(None);
-            }
-            let read = |server: &Server| {
-                Ok((cursor.page().map_err(|error| server.failed(error))?, cursor))
-            };
-            let (page, cursor) = server.blocking(read).await?;
-            Ok(Some((page, (server, cursor, permit))))
-        },
-    );
+        let memory = client_memory::global();
+        let reservation = memory.reserve(Use::Reply, cursor.max_page_len()).await;
+        let read = |server: &Server| {
+            let page = cursor.page().map_err(|error| server.failed(error))?;
+            Ok((reply_memory::attach(page, reservation), cursor))
+        };
+        let (page, cursor) = server.blocking(read).await?;
+        Ok(Some((page, (server, cursor))))
+    });
     Ok(Response::Range(head, pages.boxed()))
 }
 
@@ -117,39 +100,18 @@ pub async fn buffered(
         let (read, owner) = (read.clone(), server.clone());
         server.scan(move |view| read(&owner, view, max_bytes))
     };
-    match attempt(PAGE_BYTES).await {
-        Err(error) if error.is(EtcdError::ResponseTooLarge) => {
-            let _permit = LARGE_READ_PERMIT.acquire().await;
-            within_budget(server, attempt(server.settings.max_pending_bytes).await?.1)
+    let build = || async {
+        match attempt(PAGE_BYTES).await {
+            Err(error) if error.is(EtcdError::ResponseTooLarge) => {
+                let _permit = LARGE_READ_PERMIT.acquire().await;
+                attempt(client_memory::global().limit(Use::Reply)).await
+            }
+            result => result,
         }
-        result => within_budget(server, result?.1),
-    }
-}
-
-/// Counts a large message against the budget.
-fn within_budget(server: &Server, message: Bytes) -> Result<Bytes> {
-    if message.len() <= CHUNK_BYTES {
-        return Ok(message);
-    }
-    let bytes = message.len().min(server.settings.max_pending_bytes) as u32;
-    let _permit = server
-        .response_bytes
-        .clone()
-        .try_acquire_many_owned(bytes)
-        .or(Err(EtcdError::TooManyRequests))?;
-    Ok(Bytes::from_owner(Counted { message, _permit }))
-}
-
-/// A message that holds a permit until its last byte is sent.
-struct Counted {
-    message: Bytes,
-    _permit: OwnedSemaphorePermit,
-}
-
-impl AsRef<[u8]> for Counted {
-    fn as_ref(&self) -> &[u8] {
-        &self.message
-    }
+    };
+    let timeout = server.settings.request_timeout();
+    let ((_, message), reservation) = reply_memory::read(timeout, build, |it| it.1.len()).await?;
+    Ok(reply_memory::attach(message, reservation))
 }
 
 /// The unsent part of a range. The request's key is the next one to read.
@@ -158,15 +120,17 @@ struct Cursor {
     request: RangeRequest,
     /// The encoded length of the unsent pairs.
     remaining: usize,
+    /// The encoded length of the largest pair.
+    max_pair_len: usize,
 }
 
 impl Cursor {
-    /// Measures the response. Returns all of it up to `max_bytes`, or else everything but the pairs.
+    /// Measures the response. Returns all of it if it is one page and there is memory for it, or
+    /// else everything but the pairs.
     fn open(
         server: &Server,
         snapshot: Box<dyn Read>,
         request: RangeRequest,
-        max_bytes: usize,
     ) -> Result<(Bytes, Self), KvError> {
         let mut head = RangeResponse {
             header: server.header(View::new(&*snapshot, GROUP).revision()?),
@@ -182,17 +146,20 @@ impl Cursor {
                 snapshot,
                 request,
                 remaining: 0,
+                max_pair_len: 0,
             },
             Vec::new(),
             0,
         );
+        let mut max_pair_len = 0;
         cursor.visit(&mut |key, record| {
             head.count += 1;
             match record {
                 Some(record) if room > 0 => {
                     room -= 1;
                     length += pair_len(key, record);
-                    if length <= max_bytes {
+                    max_pair_len = max_pair_len.max(pair_len(key, record));
+                    if length <= PAGE_BYTES {
                         put_pair(&mut pairs, KVS, key, record);
                     }
                 }
@@ -204,20 +171,24 @@ impl Cursor {
         let head = head.encode_to_vec();
         // Protobuf limits a message to 2 GiB.
         i32::try_from(head.len() + length).or(Err(EtcdError::ResponseTooLarge))?;
-        if length > max_bytes {
-            pairs.clear();
-            cursor.remaining = length;
+        let prefix = prefix(head.len() + length);
+        if length <= PAGE_BYTES
+            && let Ok(reservation) = reply_memory::try_reserve(length)
+        {
+            let message = [&prefix[..], &head, &pairs].concat();
+            return Ok((reply_memory::attach(message, reservation), cursor));
         }
-        Ok((
-            [&prefix(head.len() + length)[..], &head, &pairs]
-                .concat()
-                .into(),
-            cursor,
-        ))
+        cursor.remaining = length;
+        cursor.max_pair_len = max_pair_len;
+        Ok(([&prefix[..], &head].concat().into(), cursor))
     }
 
-    fn page(&mut self) -> Result<Bytes, KvError> {
-        let (mut page, mut next) = (Vec::with_capacity(PAGE_BYTES + CHUNK_BYTES), Bytes::new());
+    fn max_page_len(&self) -> usize {
+        self.remaining.min(PAGE_BYTES + self.max_pair_len)
+    }
+
+    fn page(&mut self) -> Result<Vec<u8>, KvError> {
+        let (mut page, mut next) = (Vec::with_capacity(self.max_page_len()), Bytes::new());
         let wanted = self.remaining.min(PAGE_BYTES);
         self.visit(&mut |key, record| {
             if page.len() >= wanted {
@@ -233,7 +204,11 @@ impl Cursor {
         );
         self.remaining -= page.len();
         self.request.key = next;
-        Ok(page.into())
+        // The allocation must not exceed what stays reserved for it.
+        if page.len() < page.capacity() / 2 {
+            page = page.clone();
+        }
+        Ok(page)
     }
 
     fn visit(&self, visit: Visit<'_>) -> Result<(), KvError> {

@@ -9,6 +9,7 @@ use quorate_grpc::unary::Unary;
 use quorate_member_runtime::Member;
 use quorate_multi_raft::{GroupAccess, GroupsStatus, Handle};
 use quorate_raft_cluster_core::{KvError, View};
+use quorate_server_base::client_memory::{self, Use};
 use quorate_server_base::http::admission::Admission;
 use quorate_server_base::http::metrics::HttpMetrics;
 use quorate_server_base::metrics::Registry;
@@ -36,8 +37,6 @@ use crate::settings::MemberSettings;
 pub const MAX_STREAMS: u32 = 100_000;
 /// More than one, so that a long scan does not block the short ones.
 const MAX_SCANS: usize = 8;
-/// The large ranges that are sent at once. Each holds about one page.
-const MAX_PAGED_RANGES: usize = 256;
 const MONITOR_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Whether a member can follow the cluster.
@@ -64,9 +63,8 @@ pub struct Server {
     pub(super) reader: Unary,
     pub(super) call_permits: Arc<Semaphore>,
     pub(super) stream_permits: Arc<Semaphore>,
-    /// The budget for large read responses that are held in memory.
-    pub(super) response_bytes: Arc<Semaphore>,
-    pub(super) page_permits: Arc<Semaphore>,
+    /// Whether replies wait for memory.
+    pub(super) is_contended: watch::Sender<bool>,
     pub(super) is_initialized: AtomicBool,
     pub(super) metrics: Arc<Metrics>,
     pub(super) requests: HttpMetrics,
@@ -106,8 +104,7 @@ impl Server {
             },
             call_permits: Semaphore::new(settings.max_pending_requests).into(),
             stream_permits: Semaphore::new(MAX_STREAMS as usize).into(),
-            response_bytes: Semaphore::new(settings.max_pending_bytes).into(),
-            page_permits: Semaphore::new(MAX_PAGED_RANGES).into(),
+            is_contended: watch::Sender::new(false),
             is_initialized: false.into(),
             metrics: Arc::new(Metrics::new(&member.registry)?),
             requests: member.http.requests.clone(),
@@ -119,7 +116,7 @@ impl Server {
         Ok(server)
     }
 
-    /// Publishes the availability and the watches' horizon until shutdown.
+    /// Publishes the availability, the contention for memory and the watches' horizon until shutdown.
     async fn monitor(self: Arc<Self>) {
         let timeout = 3 * Duration::from_millis(self.settings.election_timeout_ms);
         let mut had_leader = Instant::now();
@@ -146,6 +143,9 @@ impl Server {
             };
             self.availability
                 .send_if_modified(|last| std::mem::replace(last, now) != now);
+            let is_contended = client_memory::global().is_contended(Use::Reply);
+            self.is_contended
+                .send_if_modified(|last| std::mem::replace(last, is_contended) != is_contended);
             // The state is unreadable during a snapshot install. `failed` reports other causes.
             if let Ok(header) = self.snapshot().map(|it| it.header) {
                 let written_bytes = header.history_bytes + header.purged_bytes;

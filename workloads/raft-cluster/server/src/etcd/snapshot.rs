@@ -10,6 +10,7 @@ use quorate_grpc::unary::prefixed;
 use quorate_member_runtime::backup::{Contents, encode_part};
 use quorate_multi_raft_core::export;
 use quorate_raft_cluster_core::View;
+use quorate_server_base::client_memory::{self, SMALL_BYTES, Use};
 use quorate_server_base::serve::WRITE_TIMEOUT;
 use ring::digest::{Context, SHA256};
 use tokio::runtime::Handle;
@@ -18,7 +19,6 @@ use tonic::Code;
 
 use super::VERSION;
 use super::call::{Call, Response};
-use super::encoding::CHUNK_BYTES;
 use super::error::{Error, Result};
 use super::server::Server;
 use crate::GROUP;
@@ -43,7 +43,13 @@ pub async fn snapshot(call: &Call, _: Empty) -> Result<Response> {
     let writer = tokio::task::spawn_blocking(move || {
         let _permit = permit;
         write(&server, &*view, &|message| {
-            Ok(Handle::current().block_on(sender.send_timeout(message, WRITE_TIMEOUT))?)
+            Handle::current().block_on(async {
+                // The writer waits here, so it holds at most one message that is not reserved.
+                let memory = client_memory::global();
+                let reservation = memory.reserve(Use::Reply, message.len()).await;
+                let message = reservation.attach(message);
+                Ok(sender.send_timeout(message, WRITE_TIMEOUT).await?)
+            })
         })
     });
     let failure = stream::once(writer).filter_map(|result| {
@@ -101,7 +107,8 @@ fn write(
     };
     let mut emit = |bytes: Bytes| {
         digest.update(&bytes);
-        bytes.chunks(CHUNK_BYTES).try_for_each(|chunk| {
+        // A message must stay small, so that it does not queue behind large replies.
+        bytes.chunks(SMALL_BYTES / 2).try_for_each(|chunk| {
             response.remaining_bytes -= chunk.len() as u64;
             response.blob = bytes.slice_ref(chunk);
             send(prefixed(&response))

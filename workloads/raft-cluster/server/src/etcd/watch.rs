@@ -1,5 +1,5 @@
 //! The Watch service. A stream produces output only when its client takes some, so a slow client
-//! holds one chunk, and falls back to the stored history.
+//! holds one chunk, and falls back to the stored history. Events are reserved before they are encoded.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,15 +13,17 @@ use quorate_etcd_proto::watch_request::RequestUnion;
 use quorate_etcd_proto::{EtcdError, WatchCreateRequest, WatchRequest, WatchResponse};
 use quorate_raft_cluster_core::watch::WatchId;
 use quorate_raft_cluster_core::{Change, Compacted, Header, Interval};
+use quorate_server_base::client_memory::Reservation;
 use tokio::sync::watch::Receiver;
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 use tonic::Code;
 
 use super::call::{Call, Chunks, Response};
-use super::encoding::{CHUNK_BYTES, put_watch_response};
+use super::encoding::{CHUNK_BYTES, events_len, put_watch_response};
 use super::error::{Error, Result};
 use crate::access::Rights;
-use crate::watches::{MAX_WATCHERS, Subscription, Update};
+use crate::reply_memory::{self, UNCOUNTED_BYTES};
+use crate::watches::{MAX_WATCHERS, Page, Subscription, Update};
 
 /// The ID in a response that belongs to no watcher, or to all.
 const NO_WATCH: WatchId = -1;
@@ -43,6 +45,8 @@ struct WatchStream {
     /// The revision of the users and roles by which the watchers are authorized.
     auth_revision: u64,
     out: Vec<u8>,
+    /// The memory of `out`.
+    reservation: Reservation,
 }
 
 /// The reasons to report progress. They wait until all watchers are synced, because a client that
@@ -84,6 +88,7 @@ pub async fn watch(call: Call, requests: Chunks) -> Result<Response> {
         horizon: call.server.replica.watches.horizon(),
         auth_revision: 0,
         out: Vec::new(),
+        reservation: Reservation::default(),
         call,
     });
     let chunks = stream::try_unfold(watch, async |mut watch| {
@@ -103,7 +108,12 @@ impl WatchStream {
             }
             let is_synced = self.deliver().await?;
             if !self.out.is_empty() {
-                return Ok(std::mem::take(&mut self.out).into());
+                let mut out = std::mem::take(&mut self.out);
+                if out.len() > UNCOUNTED_BYTES {
+                    out.shrink_to_fit();
+                }
+                let reservation = std::mem::take(&mut self.reservation);
+                return Ok(reply_memory::attach(out, reservation));
             }
             if !is_synced {
                 tokio::task::yield_now().await;
@@ -251,24 +261,32 @@ impl WatchStream {
     /// Adds about one chunk to the output. True if nothing is left.
     async fn deliver(&mut self) -> Result<bool> {
         for _ in 0..MAX_STEPS {
-            let update = self.subscription.next(&self.call.server.group).await;
+            let watchers = &self.watchers;
+            let size = |id, changes: &[Change]| {
+                let watcher = watchers.get(&id);
+                events_len(changes, watcher.is_some_and(|it| it.request.prev_kv))
+            };
+            let update = self.subscription.next(&self.call.server.group, size).await;
             self.reauthorize()?;
             match update.map_err(|error| self.call.server.failed(error))? {
-                Update::Changes(id, changes) => self.send_events(id, changes),
+                Update::Changes(id, page) => self.send_events(id, page),
+                // Output that is held back during the wait could be what others wait for.
+                Update::NeedsMemory(_) if !self.out.is_empty() => break,
+                Update::NeedsMemory(bytes) => self.subscription.reserve(bytes).await,
                 Update::Compacted(id, Compacted(last)) => self.cancel(id, compacted(last + 1))?,
                 Update::Synced(revision) => {
                     self.report_progress(revision);
                     return Ok(true);
                 }
             }
-            if self.out.len() >= CHUNK_BYTES {
+            if self.out.len() >= CHUNK_BYTES || self.reservation.bytes() > 0 {
                 break;
             }
         }
         Ok(false)
     }
 
-    fn send_events(&mut self, id: WatchId, mut changes: Vec<Change>) {
+    fn send_events(&mut self, id: WatchId, mut page: Page) {
         let Some(Watcher {
             request,
             position,
@@ -278,6 +296,7 @@ impl WatchStream {
         else {
             return;
         };
+        let changes = &mut page.changes;
         changes.retain_mut(|change| {
             change
                 .previous
@@ -290,6 +309,7 @@ impl WatchStream {
             !request.filters.contains(&filter.into())
         });
         let Some(last) = changes.last() else { return };
+        self.reservation = std::mem::take(&mut page.reservation);
         *had_events = true;
         *position = last.revision;
         let max_bytes = if request.fragment {
@@ -298,6 +318,7 @@ impl WatchStream {
             usize::MAX
         };
         let (mut response, mut rest) = (self.response(id, last.revision), &changes[..]);
+        self.out.reserve(events_len(rest, true));
         while !rest.is_empty() {
             let mut bytes = 0;
             let fitting = rest.iter().take_while(|change| {

@@ -127,7 +127,8 @@ pub async fn batch<G: GroupAccess>(
     let (limit, limit_name) = (api.settings.max_batch_bytes, "max-batch-bytes");
     let mut admitted = api
         .admission
-        .admit(&usage, &headers, limit, "body", limit_name)?;
+        .admit(&usage, &headers, limit, "body", limit_name)
+        .await?;
     let bytes = api.body(body, limit, limit_name).await?;
     admitted.shrink(bytes.len());
     let command = command(&bytes, &api.settings)?;

@@ -47,7 +47,8 @@ pub async fn import<G: GroupAccess>(
     );
     let _admitted = api
         .admission
-        .admit(&usage, &headers, limit, "body", limit_name)?;
+        .admit(&usage, &headers, limit, "body", limit_name)
+        .await?;
     let step = ImportRequest::decode(api.body(body, limit, limit_name).await?)
         .map_err(|_| bad_request("body", "It is no import step. Use `quorate kv import`."))?;
     check_limits(&step, &api.settings)?;

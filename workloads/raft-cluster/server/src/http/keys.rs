@@ -23,6 +23,7 @@ use super::outcome::{self, WriteKind, WriteResult};
 use super::problems::{condition_failed, no_such_key};
 use super::schemas::{SessionHeaders, WriteErrors};
 use super::{Api, REVISION, read, session};
+use crate::reply_memory;
 
 type HandlerResult = Result<Response, ApiError>;
 
@@ -61,7 +62,8 @@ pub async fn put<G: GroupAccess>(
     let (limit, limit_name) = (api.settings.max_value_bytes, "max-value-bytes");
     let mut admitted = api
         .admission
-        .admit(&usage, &headers, limit, "body", limit_name)?;
+        .admit(&usage, &headers, limit, "body", limit_name)
+        .await?;
     let value = api.body(body, limit, limit_name).await?;
     admitted.shrink(value.len());
     let command = Command::single(conditions, Operation::Put { key, value, ttl });
@@ -97,7 +99,8 @@ pub async fn delete<G: GroupAccess>(
     let session = session::of_write(&headers)?;
     let _admitted = api
         .admission
-        .admit(&usage, &HeaderMap::new(), 0, "body", "max-value-bytes")?;
+        .admit(&usage, &HeaderMap::new(), 0, "body", "max-value-bytes")
+        .await?;
     let command = Command::single(conditions, Operation::Delete { key });
     let done = api
         .write(&WriteKind::Delete(names), &command, session)
@@ -132,14 +135,18 @@ pub async fn get<G: GroupAccess>(
     let key = key(&uri, KEY_PREFIX, api.settings.max_key_bytes)?;
     let consistency = read::Consistency::of(&Parameters::of(&uri, &[read::CONSISTENCY])?)?;
     let conditions = Conditions::of(&headers)?;
-    let mut read = api
-        .read(&usage, consistency, |view| {
+    let read = || {
+        api.read(&usage, consistency, |view| {
             let record = view.get(&key)?;
             let leased = record.as_ref().filter(|record| record.lease != 0);
             let lease = leased.map(|record| view.time_to_live(record.lease, false));
             Ok((view.revision()?, record, lease.transpose()?))
         })
-        .await?;
+    };
+    let (mut read, reservation) = reply_memory::read(api.settings.request_timeout(), read, |it| {
+        it.value.1.as_ref().map_or(0, |record| record.value.len())
+    })
+    .await?;
     let (revision, record, lease) = read.value;
     if let Some(lease) = lease {
         read.age.insert(TTL, lease.ttl.max(0).into());
@@ -159,7 +166,7 @@ pub async fn get<G: GroupAccess>(
             read.age,
             response_headers,
             [(CONTENT_TYPE, "application/octet-stream")],
-            api.admission.response_body(&usage, record.value)?,
+            reply_memory::body(record.value, reservation),
         )
             .into_response(),
         ReadOutcome::NotModified => {

@@ -19,11 +19,14 @@ use utoipa::ToSchema;
 use super::read::{CONSISTENCY, Consistency};
 use super::schemas::WatchLine;
 use super::{Api, REVISION, watch};
+use crate::reply_memory;
 
 /// The page size if `limit` is not given.
 const DEFAULT_LIMIT: usize = 100;
 /// Bytes of keys and values after which a page ends early.
 const MAX_PAGE_BYTES: usize = 4 << 20;
+/// The most that an entry takes in JSON besides its key and value.
+const ENTRY_OVERHEAD_BYTES: usize = 128;
 
 /// A page as JSON.
 #[derive(Serialize, ToSchema)]
@@ -88,7 +91,7 @@ pub async fn page<G: GroupAccess>(
     usage: ConnectionUsage,
 ) -> Result<Response, ApiError> {
     if watch::is_requested(&uri) {
-        return watch::watch(api, &uri, usage).await;
+        return watch::watch(api, &uri).await;
     }
     let parameters = Parameters::of(&uri, &["prefix", "start", "limit", "watch", CONSISTENCY])?;
     let consistency = Consistency::of(&parameters)?;
@@ -98,22 +101,35 @@ pub async fn page<G: GroupAccess>(
         limit: limit(&parameters, api.settings.max_page_entries)?,
         bytes: MAX_PAGE_BYTES,
     };
-    let read = api
-        .scan(&usage, consistency, move |view| view.page(&query))
-        .await?;
+    let scan = || {
+        let query = query.clone();
+        api.scan(&usage, consistency, move |view| view.page(&query))
+    };
+    let timeout = api.settings.request_timeout();
+    let (read, reservation) = reply_memory::read(timeout, scan, |it| json_len(&it.value)).await?;
     let response_headers = [
         (REVISION, read.value.revision.to_string()),
         (CACHE_CONTROL, "no-cache".into()),
         (CONTENT_TYPE, "application/json".into()),
     ];
-    let json = serde_json::to_vec(&PageBody::from(read.value))
+    let mut json = Vec::with_capacity(json_len(&read.value));
+    serde_json::to_writer(&mut json, &PageBody::from(read.value))
         .map_err(|error| internal(error.to_string()))?;
     Ok((
         read.age,
         response_headers,
-        api.admission.response_body(&usage, json.into())?,
+        reply_memory::body(json, reservation),
     )
         .into_response())
+}
+
+/// An estimate of a page's encoded size.
+fn json_len(page: &Page) -> usize {
+    let entries = page.entries.iter().map(|Entry { key, record }| {
+        ENTRY_OVERHEAD_BYTES + (key.len() + record.value.len()).div_ceil(3) * 4
+    });
+    let next = page.next.as_ref().map_or(0, |key| 2 * key.len());
+    ENTRY_OVERHEAD_BYTES + next + entries.sum::<usize>()
 }
 
 fn limit(parameters: &Parameters, max_entries: usize) -> Result<usize, ApiError> {

@@ -60,7 +60,7 @@ impl<G: GroupAccess> Api<G> {
         consistency: Consistency,
         read: impl FnOnce(&View<'_>) -> Result<T, StateError>,
     ) -> Result<ReadResult<T>, ApiError> {
-        let _admitted = self.admit_read(usage)?;
+        let _admitted = self.admit_read(usage).await?;
         let sent = self.read_barrier(consistency).await?;
         let value = self.read_local(read)?;
         Ok(self.with_age(value, sent))
@@ -74,7 +74,7 @@ impl<G: GroupAccess> Api<G> {
         consistency: Consistency,
         read: impl FnOnce(&View<'_>) -> Result<T, StateError> + Send + 'static,
     ) -> Result<ReadResult<T>, ApiError> {
-        let _admitted = self.admit_read(usage)?;
+        let _admitted = self.admit_read(usage).await?;
         let permit = self.scan_permits.clone().acquire_owned();
         let permit = tokio::time::timeout(self.settings.request_timeout(), permit).await;
         let permit = permit.map_err(|_| busy("too many pages are being read"))?;
@@ -90,9 +90,10 @@ impl<G: GroupAccess> Api<G> {
         Ok(self.with_age(value, sent))
     }
 
-    fn admit_read(&self, usage: &ConnectionUsage) -> Result<Admitted, ApiError> {
+    async fn admit_read(&self, usage: &ConnectionUsage) -> Result<Admitted, ApiError> {
         self.admission
             .admit(usage, &HeaderMap::new(), 0, "body", "a read's")
+            .await
     }
 
     /// Waits until the local state is fresh enough (ReadIndex). For a stale read, returns the time that its age counts from.

@@ -57,7 +57,8 @@ pub async fn open<G: GroupAccess>(
     Parameters::of(&uri, &[])?;
     let _admitted = api
         .admission
-        .admit(&usage, &headers, MAX_BODY_BYTES, "body", "this route")?;
+        .admit(&usage, &headers, MAX_BODY_BYTES, "body", "this route")
+        .await?;
     let bytes = api.body(body, MAX_BODY_BYTES, "this route").await?;
     let lifetime_ms = lifetime(&bytes)?.unwrap_or(api.settings.session_lifetime_ms);
     let (reply, leader) = api.request(Request::OpenSession { lifetime_ms }).await;
@@ -95,7 +96,8 @@ pub async fn close<G: GroupAccess>(
     let session = session::id(&id.map(|Path(id)| id).unwrap_or_default())?;
     let _admitted = api
         .admission
-        .admit(&usage, &HeaderMap::new(), 0, "body", "this route")?;
+        .admit(&usage, &HeaderMap::new(), 0, "body", "this route")
+        .await?;
     let (reply, leader) = api.request(Request::CloseSession { session }).await;
     outcome::of_close(reply, leader)?;
     Ok((StatusCode::NO_CONTENT, [(REVISION, api.revision()?)]).into_response())

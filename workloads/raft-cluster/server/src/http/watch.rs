@@ -11,7 +11,6 @@ use quorate_multi_raft::GroupAccess;
 use quorate_multi_raft::problems::refused;
 use quorate_multi_raft_core::Refused;
 use quorate_raft_cluster_core::{Change, Compacted, Header, Interval};
-use quorate_server_base::http::admission::ConnectionUsage;
 use quorate_server_base::http::base64::Base64;
 use quorate_server_base::http::keys::{check_key, key_parameter};
 use quorate_server_base::http::parameters::Parameters;
@@ -22,6 +21,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::auth::Client;
 use super::read::Consistency;
 use super::{Api, REVISION};
+use crate::reply_memory;
 use crate::watches::{MAX_WATCHERS, Subscription, Update};
 
 const WATCH: &str = "watch";
@@ -29,6 +29,9 @@ const WATCH: &str = "watch";
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 /// A woken watch lets changes accumulate for this long, so that its cost does not grow with the write rate.
 const BATCH_DELAY: Duration = Duration::from_millis(5);
+
+/// The most that an event takes besides its key and value, with a line of its own.
+const EVENT_OVERHEAD_BYTES: usize = 160;
 
 /// Whether a request to `/kv` is a watch.
 pub fn is_requested(uri: &Uri) -> bool {
@@ -39,11 +42,7 @@ pub fn is_requested(uri: &Uri) -> bool {
 }
 
 /// `GET /kv?watch&key=&prefix=&from=`
-pub async fn watch<G: GroupAccess>(
-    api: Arc<Api<G>>,
-    uri: &Uri,
-    usage: ConnectionUsage,
-) -> Result<Response, ApiError> {
+pub async fn watch<G: GroupAccess>(api: Arc<Api<G>>, uri: &Uri) -> Result<Response, ApiError> {
     let parameters = Parameters::of(uri, &[WATCH, "key", "prefix", "from"])?;
     if !matches!(parameters.value(WATCH), Some(b"" | b"true" | b"1")) {
         return Err(bad_request(
@@ -88,7 +87,6 @@ pub async fn watch<G: GroupAccess>(
     let watch = Watch {
         client: Client::current(),
         api,
-        usage,
         subscription,
         after,
     };
@@ -119,7 +117,6 @@ async fn current_header<G: GroupAccess>(api: &Api<G>) -> Result<Header, ApiError
 
 struct Watch<G> {
     api: Arc<Api<G>>,
-    usage: ConnectionUsage,
     subscription: Subscription,
     /// Every matching change up to this revision was sent.
     after: u64,
@@ -132,7 +129,8 @@ impl<G: GroupAccess> Watch<G> {
         let (api, deadline) = (&self.api, Instant::now() + PROGRESS_INTERVAL);
         let end = |why: &str| Err(refused(Refused::OutOfService(why.into()), None));
         loop {
-            let update = self.subscription.next(&api.group).await;
+            let size = |_, changes: &[Change]| lines_len(changes);
+            let update = self.subscription.next(&api.group, size).await;
             if api.replica.stop.is_cancelled() {
                 return end("This member is stopping. Resume the watch on another.");
             }
@@ -147,13 +145,16 @@ impl<G: GroupAccess> Watch<G> {
             }
             match update.map_err(|error| api.failed(error))? {
                 Update::Compacted(_, last) => return Err(compacted(last)),
-                Update::Changes(_, changes) => {
-                    if let Some(last) = changes.last() {
+                Update::NeedsMemory(bytes) => {
+                    self.subscription.reserve(bytes).await;
+                    continue;
+                }
+                Update::Changes(_, page) => {
+                    if let Some(last) = page.changes.last() {
                         self.after = last.revision;
-                        return api
-                            .admission
-                            .response_body(&self.usage, lines(&changes)?.into());
+                        return Ok(reply_memory::body(lines(&page.changes)?, page.reservation));
                     }
+                    drop(page);
                     tokio::task::yield_now().await;
                 }
                 Update::Synced(revision) if Instant::now() >= deadline => {
@@ -170,26 +171,32 @@ impl<G: GroupAccess> Watch<G> {
             }
             if Instant::now() >= deadline {
                 current_header(api).await?;
-                return Ok(line(self.after, &[]).into());
+                return Ok(format!("{}\n", json!({ "revision": self.after, "events": [] })).into());
             }
         }
     }
 }
 
-fn lines(changes: &[Change]) -> Result<String, ApiError> {
-    let revisions = changes.chunk_by(|a, b| a.revision == b.revision);
-    revisions
-        .map(|changes| {
-            Ok(line(
-                changes[0].revision,
-                &changes.iter().map(event).collect::<Result<Vec<_>, _>>()?,
-            ))
-        })
-        .collect()
+fn lines_len(changes: &[Change]) -> usize {
+    let events = changes.iter().map(|change| {
+        let bytes = change.key.len() + change.stored.as_deref().map_or(0, <[u8]>::len);
+        EVENT_OVERHEAD_BYTES + bytes.div_ceil(3) * 4
+    });
+    events.sum()
 }
 
-fn line(revision: u64, events: &[Value]) -> String {
-    format!("{}\n", json!({ "revision": revision, "events": events }))
+/// Encodes one event at a time, because a revision as a JSON value is several times larger.
+fn lines(changes: &[Change]) -> Result<Vec<u8>, ApiError> {
+    let mut out = Vec::with_capacity(lines_len(changes));
+    for changes in changes.chunk_by(|a, b| a.revision == b.revision) {
+        let mut separator = &br#"{"events":["#[..];
+        for change in changes {
+            out.extend_from_slice(std::mem::replace(&mut separator, b","));
+            serde_json::to_writer(&mut out, &event(change)?).expect("a JSON value is encodable");
+        }
+        out.extend(format!("],\"revision\":{}}}\n", changes[0].revision).bytes());
+    }
+    Ok(out)
 }
 
 fn event(change: &Change) -> Result<Value, ApiError> {
