@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use anyhow::{Result, anyhow, bail, ensure};
 use bytes::Bytes;
+use futures::TryStreamExt;
 use object_store::ObjectStoreExt;
 use quorate_wire::{BackupSummary, DataSettings, is_backup_name};
 
@@ -196,6 +197,29 @@ impl BackupStore {
 
     /// The names of all backups, complete or not. Those of one resource sort by time.
     pub fn names(&self) -> Result<BTreeSet<String>> {
+        if !self.may_keep_folders {
+            return self.folders();
+        }
+        // A flat listing has no empty folders, each of which would cost further requests.
+        let mut listing = self.objects.list(Some(&self.prefix));
+        let mut names = BTreeSet::new();
+        while let Some(object) = self.wait(listing.try_next())? {
+            let mut parts = object
+                .location
+                .prefix_match(&self.prefix)
+                .into_iter()
+                .flatten();
+            if let (Some(folder), Some(_)) = (parts.next(), parts.next())
+                && is_backup_name(folder.as_ref())
+            {
+                names.insert(folder.as_ref().to_owned());
+            }
+        }
+        Ok(names)
+    }
+
+    /// The folders that are named like a backup, empty or not.
+    pub(crate) fn folders(&self) -> Result<BTreeSet<String>> {
         let folders = self
             .wait(self.objects.list_with_delimiter(Some(&self.prefix)))?
             .common_prefixes;

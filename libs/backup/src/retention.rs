@@ -34,7 +34,23 @@ impl BackupStore {
                 good += usize::from(!is_suspect);
             }
         }
-        result.and(self.prune_chunks(suffix, latest))
+        result
+            .and(self.prune_chunks(suffix, latest))
+            .and(self.prune_folders(suffix, latest))
+    }
+
+    /// Deletes the empty folders of backups before `latest`. A later backup may be about to fill its own.
+    fn prune_folders(&self, suffix: &str, latest: &str) -> Result<()> {
+        if !self.may_keep_folders {
+            return Ok(());
+        }
+        for name in self.folders()?.difference(&self.names()?) {
+            if name.ends_with(suffix) && name.as_str() < latest {
+                self.find(self.objects.delete(&self.folder(name)?))
+                    .with_context(|| format!("cannot delete the empty folder {name}"))?;
+            }
+        }
+        Ok(())
     }
 
     /// Deletes the manifests first, so that an interrupted deletion leaves an incomplete backup.

@@ -37,6 +37,8 @@ pub struct BackupStore {
     pub(crate) objects: Arc<dyn ObjectStore>,
     pub(crate) prefix: Path,
     pub(crate) volume: Option<std::path::PathBuf>,
+    /// Whether a folder may outlast its last object, as on Azure with a hierarchical namespace.
+    pub(crate) may_keep_folders: bool,
     /// The size at which a part's data continues in another object.
     pub(crate) segment_bytes: u64,
     /// The data that this store and its clones have downloaded.
@@ -58,7 +60,10 @@ impl BackupStore {
     /// The backups in a bucket.
     pub fn in_bucket(location: &BackupLocation, credentials: &StoreCredentials) -> Result<Self> {
         let objects = cloud::connect(location, credentials, Timeouts::DEFAULT)?;
-        Self::new(objects, &location.prefix)
+        Ok(Self {
+            may_keep_folders: location.azure.is_some(),
+            ..Self::new(objects, &location.prefix)?
+        })
     }
 
     pub(crate) fn new(objects: Arc<dyn ObjectStore>, prefix: &str) -> Result<Self> {
@@ -66,6 +71,7 @@ impl BackupStore {
             objects,
             prefix: Path::parse(prefix)?,
             volume: None,
+            may_keep_folders: false,
             segment_bytes: S3_SEGMENT_BYTES,
             bytes_read: Arc::default(),
             stop: CancellationToken::new(),

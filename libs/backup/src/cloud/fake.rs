@@ -1,6 +1,8 @@
 //! A fake S3 store on a loopback port, with injected faults. It requires a checksum on uploads, as under Object Lock, and
 //! lacks DeleteObjects. It also answers as a proxy in front of itself, and never connects anywhere.
 
+mod azure;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
@@ -36,6 +38,8 @@ type Injector = Box<dyn FnMut(&Request) -> Option<Fault> + Send>;
 #[derive(Default)]
 struct State {
     objects: BTreeMap<String, Vec<u8>>,
+    /// Only Azure has them.
+    directories: BTreeSet<String>,
     requests: Vec<Request>,
     injector: Option<Injector>,
 }
@@ -90,6 +94,10 @@ impl FakeS3 {
         self.state.lock().unwrap().requests.clone()
     }
 
+    pub fn add_directory(&self, path: String) {
+        self.state.lock().unwrap().directories.insert(path);
+    }
+
     fn serve(&self, stream: &mut dyn Io) -> Result<()> {
         let (request, body) = read_request(stream)?;
         let fault = {
@@ -109,6 +117,10 @@ impl FakeS3 {
             _ => self.state.lock().unwrap().respond(&request, body),
         };
         let mut headers = "connection: close\r\netag: \"1\"\r\n".to_owned();
+        headers += "last-modified: Thu, 01 Jan 2026 00:00:00 GMT\r\n";
+        if status == 202 {
+            headers += "content-type: multipart/mixed; boundary=batch\r\n";
+        }
         if let (200, Some(range)) = (status, request.headers.get("range")) {
             let start: usize = range
                 .split(['=', '-'])
@@ -173,6 +185,9 @@ impl State {
             .split('&')
             .map(|it| it.split_once('=').unwrap_or((it, "")))
             .collect();
+        if request.headers.contains_key("x-ms-version") {
+            return self.respond_as_azure(&request.method, key, &query, body);
+        }
         let xml = |content: &str| (200, format!("<Result>{content}</Result>").into_bytes());
         let has_checksum = request.headers.get("content-md5")
             == Some(&BASE64_STANDARD.encode(Md5::digest(&body)))

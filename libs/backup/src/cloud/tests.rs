@@ -191,6 +191,23 @@ fn on_loopback(cloud: &str, port: u16) -> BackupLocation {
     } }))
 }
 
+#[test]
+fn empty_azure_directories_are_deleted_and_never_taken_for_backups() {
+    let (runtime, fake) = (tokio::runtime::Runtime::new().unwrap(), FakeS3::start());
+    let _context = runtime.enter();
+    let credentials = variables(&[("AZURE_STORAGE_ACCOUNT_KEY", "a2V5")]);
+    let store = BackupStore::in_bucket(&on_loopback("azure", fake.port), &credentials).unwrap();
+    let left_over = (0..20).map(|at| format!("0{at}-own"));
+    for name in left_over.chain(["0-other".into(), "3-own".into()]) {
+        fake.add_directory(format!("p/{name}"));
+    }
+    assert_eq!(store.summaries("-own").unwrap().len(), 0);
+    assert_eq!(fake.requests().len(), 1);
+    back_up_twice_and_prune(&store);
+    let folders = Vec::from_iter(store.folders().unwrap());
+    assert_eq!(folders, ["0-other", "2-own", "3-own"]);
+}
+
 /// No client is returned, so nothing is sent anywhere.
 #[test]
 fn keys_and_workload_identity_never_stand_in_for_each_other() {
