@@ -529,7 +529,7 @@
       egress: [{ to: [{ podSelector: { matchLabels: { app: s3 } } }], ports: [{ port: 9000, endPort: 9001 }] }]
 - case: clients of a disabled network policy
   spec: { networkPolicy: { enabled: false, clients: [] } }
-  error: clients and egress need enabled
+  error: clients, monitoring and egress need enabled
 - case: an empty network policy peer
   spec: { networkPolicy: { clients: [{}] } }
   error: needs either ipBlock alone

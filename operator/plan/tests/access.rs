@@ -120,6 +120,22 @@ fn clients_narrow_every_port_and_the_operator_keeps_its_access() {
 }
 
 #[test]
+fn the_health_port_admits_monitoring_and_no_stranger() {
+    let own = json!({ "podSelector": { "matchLabels": { "app": "scraper" } } });
+    for &kind in stateful_kinds() {
+        for (spec, has_default) in [(json!({}), true), (json!({ "monitoring": [own] }), false)] {
+            for policy in policies(kind, json!({ "networkPolicy": spec })) {
+                let peers = admitted(&policy, "health").expect("the port is closed");
+                assert_eq!(peers.contains(&own), !has_default, "{policy}");
+                let peers = json!(peers).to_string();
+                assert!(peers.contains("quorate-operator"), "{policy}");
+                assert_eq!(peers.contains("\"monitoring\""), has_default, "{policy}");
+            }
+        }
+    }
+}
+
+#[test]
 fn clients_apply_to_an_external_listener_but_not_to_remote_regions() {
     for (name, example, port, is_open) in [
         ("CommitLog", "listeners", "external", false),

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use crate::rules::{Rule, attach};
 
 const SETTINGS_ARE_USED: Rule = (
-    "!has(self.enabled) || self.enabled || !has(self.clients) && !has(self.egress)",
-    "networkPolicy: clients and egress need enabled: true",
+    "!has(self.enabled) || self.enabled || !has(self.clients) && !has(self.monitoring) && !has(self.egress)",
+    "networkPolicy: clients, monitoring and egress need enabled: true",
 );
 
 /// The settings of the generated NetworkPolicy.
@@ -20,10 +20,14 @@ const SETTINGS_ARE_USED: Rule = (
 pub struct NetworkPolicy {
     /// If false, the operator creates no NetworkPolicy and deletes its own.
     pub enabled: bool,
-    /// The NetworkPolicy peers that may reach the client and health ports. Absent admits all unless another policy isolates the pods, and an empty list admits none.
+    /// The NetworkPolicy peers that may reach the client and health ports. Absent admits all to the client ports unless another policy isolates the pods, and an empty list admits none.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "peers")]
     pub clients: Option<Vec<NetworkPolicyPeer>>,
+    /// Further NetworkPolicy peers that may reach the health port, whose metrics and status show names such as those of topics and queues. Absent admits the usual namespaces of Prometheus, unless `clients` is set or another policy isolates the pods.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "peers")]
+    pub monitoring: Option<Vec<NetworkPolicyPeer>>,
     /// NetworkPolicy egress rules. If set, even empty, the pods reach only each other, DNS, the servers that the spec names by address or Service, and these destinations.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "egress_rules")]
@@ -35,6 +39,7 @@ impl Default for NetworkPolicy {
         Self {
             enabled: true,
             clients: None,
+            monitoring: None,
             egress: None,
         }
     }

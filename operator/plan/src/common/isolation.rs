@@ -11,6 +11,7 @@ use kube::ResourceExt;
 use kube::core::{Selector, SelectorExt};
 use serde_json::json;
 
+use crate::pool::build::network::default_monitoring;
 use crate::{Object, Objects, Observed, Prepared};
 
 /// Annotation of a generated policy: whether its open rules were closed. The policies of releases
@@ -58,7 +59,7 @@ fn is_open(policy: &NetworkPolicy) -> bool {
         .spec
         .iter()
         .flat_map(|it| it.ingress.iter().flatten());
-    rules.any(|rule| rule.from.as_ref().is_none_or(Vec::is_empty))
+    rules.any(|rule| rule.from.as_ref().is_none_or(Vec::is_empty) || *rule == default_monitoring())
 }
 
 /// `None` if the policy of an earlier release must stay as it is, because its clients may have no

@@ -12,10 +12,13 @@ pub(crate) fn check(policy: &NetworkPolicy, errors: &mut ValidationErrors) {
     check_at("spec.networkPolicy", policy, errors);
 }
 
-/// Validates `clients` and `egress` below the field `parent`.
+/// Validates the peers and rules below the field `parent`.
 pub(crate) fn check_at(parent: &str, policy: &NetworkPolicy, errors: &mut ValidationErrors) {
     if let Some(clients) = &policy.clients {
         check_peers(&format!("{parent}.clients"), clients, errors);
+    }
+    if let Some(monitoring) = &policy.monitoring {
+        check_peers(&format!("{parent}.monitoring"), monitoring, errors);
     }
     for (index, rule) in policy.egress.iter().flatten().enumerate() {
         let path = format!("{parent}.egress[{index}]");

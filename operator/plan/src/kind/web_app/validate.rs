@@ -226,6 +226,7 @@ impl ValidWebApp {
         let policy = NetworkPolicy {
             enabled: true,
             clients: security.clients.clone(),
+            monitoring: None,
             egress: security.egress.clone(),
         };
         network_policy::check_at("spec.security", &policy, errors);

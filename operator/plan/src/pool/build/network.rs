@@ -18,6 +18,18 @@ use crate::{Env, Owner, Platform};
 /// The operator's pods, and the label by which Kubernetes itself names a namespace.
 const OPERATOR: [(&str, &str); 1] = [("app.kubernetes.io/name", "quorate-operator")];
 const NAMESPACE: &str = "kubernetes.io/metadata.name";
+/// Where Prometheus and the clouds' metric collectors usually run.
+const MONITORING_NAMESPACES: [&str; 9] = [
+    "cattle-monitoring-system",
+    "gke-gmp-system",
+    "gmp-system",
+    "kube-system",
+    "monitoring",
+    "observability",
+    "openshift-monitoring",
+    "openshift-user-workload-monitoring",
+    "prometheus",
+];
 /// The usual ports of an API server, behind the Service `kubernetes`.
 const API_SERVER_PORTS: [u16; 2] = [443, 6443];
 
@@ -36,8 +48,8 @@ pub(super) fn policy(pool: &Pool, env: &Env) -> NetworkPolicy {
     }
 }
 
-/// Client and health ports are open to clients, peer ports to members, and the admin port to members and the operator.
-/// This is a second defence besides mutual TLS.
+/// Client ports are open to clients, peer ports to members, and the admin port to members and the operator. This is a second
+/// defence besides TLS and passwords. It is the only one of the health port, so that port is never open to all.
 fn ingress(pool: &Pool, env: &Env) -> Vec<NetworkPolicyIngressRule> {
     let has_workers = pool
         .program
@@ -57,16 +69,17 @@ fn ingress(pool: &Pool, env: &Env) -> Vec<NetworkPolicyIngressRule> {
     let clients = pool.network_policy.clients.as_deref();
     let own = [pods(pool.owner.all())];
     let clients = clients.map(|clients| [&own[..], &pool.own_clients, clients].concat());
-    // The operator polls the health port.
-    let operator_audiences: &[_] = match clients {
-        Some(_) => &[Audience::Operator, Audience::Kubelet],
-        None => &[Audience::Operator],
+    let (client_audiences, own_audiences): (&[_], &[_]) = match clients {
+        Some(_) => (&[Audience::Clients, Audience::Kubelet], &[]),
+        None => (&[Audience::Clients], &[Audience::Kubelet]),
     };
     let rules = [
-        (&[Audience::Clients, Audience::Kubelet][..], clients.clone()),
+        (client_audiences, clients.clone()),
+        (own_audiences, Some(own.to_vec())),
         (&[Audience::Members], Some(vec![members])),
         (&[Audience::Workers], Some(vec![pods(pool.owner.all())])),
-        (operator_audiences, admin),
+        // The operator polls the health port.
+        (&[Audience::Operator, Audience::Kubelet], admin),
     ];
     let rules = rules.into_iter().filter_map(|(audiences, from)| {
         let ports = pool.program.ports.iter();
@@ -92,9 +105,33 @@ fn ingress(pool: &Pool, env: &Env) -> Vec<NetworkPolicyIngressRule> {
         ports: None,
         from: Some(vec![pods(pool.selector())]),
     };
+    let monitoring = match &pool.network_policy.monitoring {
+        Some(peers) if peers.is_empty() => None,
+        Some(peers) => Some(allow(&[Port::HEALTH.name], Some(peers.clone()))),
+        None => clients.is_none().then(default_monitoring),
+    };
     rules
+        .chain(monitoring)
         .chain(pool.credentials.runs_user_code.then_some(own_pool))
         .collect()
+}
+
+/// The rule that lets Prometheus scrape a resource whose spec names no peers. It selects namespaces
+/// by name, because any pod can give itself a label.
+pub(crate) fn default_monitoring() -> NetworkPolicyIngressRule {
+    let names = LabelSelectorRequirement {
+        key: NAMESPACE.into(),
+        operator: "In".into(),
+        values: Some(MONITORING_NAMESPACES.map(String::from).into()),
+    };
+    let peer = NetworkPolicyPeer {
+        namespace_selector: Some(LabelSelector {
+            match_expressions: Some(vec![names]),
+            match_labels: None,
+        }),
+        ..NetworkPolicyPeer::default()
+    };
+    allow(&[Port::HEALTH.name], Some(vec![peer]))
 }
 
 /// Limits the rules without sources in the policy `name` as `clients: []` would.
@@ -104,6 +141,7 @@ pub(crate) fn close(
     pools: &[Pool],
     env: &Env,
 ) {
+    rules.retain(|rule| *rule != default_monitoring());
     let mut admitted = vec![pods(pools[0].owner.all())];
     let pool = pools.iter().find(|pool| pool.set == name);
     admitted.extend(pool.into_iter().flat_map(|pool| pool.own_clients.clone()));
