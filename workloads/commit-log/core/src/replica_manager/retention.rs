@@ -8,10 +8,9 @@ use crate::log::{Log, MAX_DELETED_BYTES, Retention, delete_discarded};
 
 /// A check reads the first batch header of the active segment, which may have to come from the disk.
 const MAX_CHECKS_PER_TICK: usize = 128;
-/// Bounds on how long `retention.ms` is suspended after a restore. The user needs time to read or
-/// keep the records of an old backup, but the topic grows meanwhile.
+/// Restored records count their age from the restore, and stay at least this long. The user needs
+/// time to read or keep the records of an old backup.
 const MIN_RESTORE_GRACE: Millis = 3_600_000;
-const MAX_RESTORE_GRACE: Millis = 24 * MIN_RESTORE_GRACE;
 
 impl ReplicaManager {
     /// Makes all local partitions due for retention.
@@ -79,9 +78,9 @@ impl ReplicaManager {
         let settings = self.settings.topic.with_overrides(&topic.settings).ok()?;
         let mut retention = settings.effective_retention();
         if topic.restored_at > 0 {
-            retention.age = retention.age.filter(|&age| {
-                now >= topic.restored_at + age.clamp(MIN_RESTORE_GRACE, MAX_RESTORE_GRACE)
-            });
+            retention.age = retention
+                .age
+                .filter(|&age| now >= topic.restored_at.saturating_add(age.max(MIN_RESTORE_GRACE)));
         }
         Some(retention)
     }

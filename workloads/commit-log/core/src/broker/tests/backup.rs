@@ -202,7 +202,7 @@ fn a_restore_aborts_open_transactions_and_is_durable_only_when_complete() {
 }
 
 #[test]
-fn expired_records_stay_for_a_grace_period_after_a_restore() {
+fn restored_records_stay_for_a_whole_retention_period() {
     const HOUR: Millis = 3_600_000;
     const RESTORED_AT: Millis = 1000 * HOUR;
     let (mut lab, client) = Harness::with_topic();
@@ -210,7 +210,7 @@ fn expired_records_stay_for_a_grace_period_after_a_restore() {
     lab.write(&mut producer, "old");
     lab.end(&mut producer, true);
     let (batches, index) = (lab.fetch(client, 0).records.unwrap(), lab.backup_index());
-    for (age, grace) in [(1000, HOUR), (5 * HOUR, 5 * HOUR), (168 * HOUR, 24 * HOUR)] {
+    for (age, grace) in [(1000, HOUR), (5 * HOUR, 5 * HOUR), (168 * HOUR, 168 * HOUR)] {
         let memory = MemFs::default();
         let disk: Disk = Arc::new(memory.clone());
         let settings = edited(Harness::settings(), |it| it.topic.retention.age = Some(age));
