@@ -1,12 +1,13 @@
 //! Decompression of gzip, snappy, lz4 and zstd Kafka record batches. Brokers store batches as received, and decompress only to
 //! inspect records.
 
-use std::io::Read;
+use std::io::{Cursor, Read};
 
 use flate2::read::MultiGzDecoder;
 use lz4_flex::frame::FrameDecoder;
 use ruzstd::decoding::StreamingDecoder;
 
+const SNAPPY: i16 = 2;
 /// The magic of snappy-java's framing, which has length-prefixed blocks. Other clients send one raw block.
 const SNAPPY_JAVA: &[u8] = b"\x82SNAPPY\0";
 /// The size of the magic and the two version fields after it.
@@ -15,12 +16,20 @@ const SNAPPY_HEADER_BYTES: usize = 16;
 /// Decompresses records. Returns `None` for an unknown codec, malformed data, or output above the limit.
 pub fn decompress(codec: i16, bytes: &[u8], max_bytes: usize) -> Option<Vec<u8>> {
     match codec {
-        1 => read(MultiGzDecoder::new(bytes), max_bytes),
-        2 => snappy(bytes, max_bytes),
-        3 => read(FrameDecoder::new(bytes), max_bytes),
-        4 => read(StreamingDecoder::new(bytes).ok()?, max_bytes),
-        _ => None,
+        SNAPPY => snappy(bytes, max_bytes),
+        _ => read(decoder(codec, bytes, max_bytes)?, max_bytes),
     }
+}
+
+/// The decompressed records as a stream. Only snappy, which has none, is held to `max_bytes`.
+pub fn decoder(codec: i16, bytes: &[u8], max_bytes: usize) -> Option<Box<dyn Read + '_>> {
+    Some(match codec {
+        1 => Box::new(MultiGzDecoder::new(bytes)),
+        SNAPPY => Box::new(Cursor::new(snappy(bytes, max_bytes)?)),
+        3 => Box::new(FrameDecoder::new(bytes)),
+        4 => Box::new(StreamingDecoder::new(bytes).ok()?),
+        _ => return None,
+    })
 }
 
 fn read(reader: impl Read, max_bytes: usize) -> Option<Vec<u8>> {

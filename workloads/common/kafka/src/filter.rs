@@ -2,15 +2,18 @@
 //! batch keeps its offset range, so the log stays contiguous.
 
 use std::borrow::Cow;
+use std::io::{BufRead, BufReader, Read};
 
 use crate::batch::{
     Batch, BatchHeader, COMPRESSION, CONTROL, NO_PRODUCER, TRANSACTIONAL, write_header,
 };
-use crate::decompress::decompress;
-use crate::records::{Record, put_rebased, take_record};
+use crate::decompress::{decoder, decompress};
+use crate::records::{Record, put_rebased, read_record, take_record};
 
 /// Attribute flag: the base timestamp holds the delete horizon, after which tombstones may be removed (KIP-534).
 const DELETE_HORIZON: i16 = 1 << 6;
+/// The records of a batch that decompresses to more than this are visited as a stream.
+const MAX_BUFFERED_BYTES: usize = 16 << 20;
 
 /// The result of filtering a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -84,8 +87,9 @@ impl Batch<'_> {
         max_bytes: usize,
         mut visit: impl FnMut(&Record<'_>, &[u8]),
     ) -> bool {
-        let Some(records) = self.decompressed(max_bytes) else {
-            return false;
+        let Some(records) = self.decompressed(max_bytes.min(MAX_BUFFERED_BYTES)) else {
+            return max_bytes > MAX_BUFFERED_BYTES
+                && self.stream_records(max_bytes, visit).is_some();
         };
         let (mut rest, origin) = (&records[..], self.header.origin());
         while !rest.is_empty() {
@@ -98,6 +102,24 @@ impl Batch<'_> {
         true
     }
 
+    /// Visits the records of a compressed batch, with one in memory at a time.
+    fn stream_records(
+        &self,
+        max_bytes: usize,
+        mut visit: impl FnMut(&Record<'_>, &[u8]),
+    ) -> Option<()> {
+        let codec = self.header.attributes & COMPRESSION;
+        let stream = decoder(codec, &self.bytes[BatchHeader::BYTES..], max_bytes)?;
+        let mut stream = BufReader::new(stream.take((max_bytes as u64).saturating_add(1)));
+        let mut encoded = Vec::new();
+        while !stream.fill_buf().ok()?.is_empty() {
+            read_record(&mut stream, &mut encoded)?;
+            let record = take_record(&mut &encoded[..], self.header.origin()).ok()?;
+            visit(&record, &encoded);
+        }
+        (stream.get_ref().limit() > 0).then_some(())
+    }
+
     /// Removes the records that the predicate rejects. If a tombstone or a transaction marker remains and the batch has no delete
     /// horizon, it gets `horizon`.
     pub fn filter_records(
@@ -106,13 +128,16 @@ impl Batch<'_> {
         horizon: i64,
         mut wants: impl FnMut(&Record<'_>) -> bool,
     ) -> Filtered {
-        let header = &self.header;
-        let (mut kept, mut count, mut deletes) = (vec![0; BatchHeader::BYTES], 0, false);
+        // The first pass only decides: a compressed batch mostly stays, and needs no copy.
+        let mut is_kept = Vec::new();
+        let (mut length, mut count, mut deletes) = (BatchHeader::BYTES, 0, false);
         let is_read = self.for_each_record(max_bytes, |record, own| {
-            if wants(record) {
-                kept.extend_from_slice(own);
+            let is_wanted = wants(record);
+            is_kept.push(is_wanted);
+            if is_wanted {
+                length += own.len();
                 count += 1;
-                deletes |= record.value.is_none() || header.is_control();
+                deletes |= record.value.is_none() || self.header.is_control();
             }
         });
         if !is_read {
@@ -121,23 +146,29 @@ impl Batch<'_> {
         if count == 0 {
             return Filtered::Empty;
         }
-        if deletes && header.delete_horizon().is_none() {
-            let header = BatchHeader {
-                attributes: header.attributes | DELETE_HORIZON,
-                base_timestamp: horizon,
-                ..*header
-            };
-            let shift = self.header.base_timestamp.wrapping_sub(horizon);
-            let mut moved = vec![0; BatchHeader::BYTES];
-            return match put_rebased(&mut moved, &kept[BatchHeader::BYTES..], shift) {
-                Ok(()) => Filtered::Rewritten(header.finish_batch(moved, count)),
-                Err(_) => Filtered::Unchanged,
-            };
+        let mut header = self.header;
+        let sets_horizon = deletes && header.delete_horizon().is_none();
+        if sets_horizon {
+            header.attributes |= DELETE_HORIZON;
+            header.base_timestamp = horizon;
+        } else if count == header.count || length >= self.bytes.len() {
+            return Filtered::Unchanged;
         }
-        match count == header.count || kept.len() >= self.bytes.len() {
-            true => Filtered::Unchanged,
-            false => Filtered::Rewritten(header.finish_batch(kept, count)),
-        }
+        let shift = self.header.base_timestamp.wrapping_sub(horizon);
+        let mut kept = Vec::with_capacity(length);
+        kept.resize(BatchHeader::BYTES, 0);
+        let mut is_kept = is_kept.into_iter();
+        self.for_each_record(max_bytes, |_, own| {
+            if is_kept.next() != Some(true) {
+                return;
+            }
+            if sets_horizon {
+                put_rebased(&mut kept, own, shift).expect("the record was just decoded");
+            } else {
+                kept.extend_from_slice(own);
+            }
+        });
+        Filtered::Rewritten(header.finish_batch(kept, count))
     }
 }
 
@@ -269,5 +300,19 @@ mod tests {
             part.filter_records(MAX_BYTES, 9900, |_| true),
             Filtered::Unchanged
         );
+    }
+
+    #[test]
+    fn a_stream_has_the_same_records_and_the_same_limit() {
+        let bytes = batch(true);
+        let batch = Batch::parse(&bytes).unwrap();
+        let whole = batch.decompressed(MAX_BYTES).unwrap();
+        let mut streamed = Vec::new();
+        let read = batch.stream_records(whole.len(), |_, own| streamed.push(own.to_vec()));
+        assert_eq!((read, streamed.len()), (Some(()), 10));
+        assert_eq!(streamed.concat(), *whole);
+        for limit in [whole.len() - 1, whole.len() - 2, streamed[0].len()] {
+            assert_eq!(batch.stream_records(limit, |_, _| {}), None, "{limit}");
+        }
     }
 }

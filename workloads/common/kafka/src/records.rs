@@ -1,10 +1,13 @@
 //! Encoding and decoding of the uncompressed records in a Kafka record batch.
 
+use std::io::{BufRead, Read};
 use std::iter;
 
 use bytes::BufMut;
 
 use crate::reader::DecodeError;
+
+const MAX_VARINT_BYTES: usize = 10;
 
 /// A record that borrows from its batch. Record headers are skipped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,6 +64,21 @@ pub(crate) fn take_record<'a>(
     })
 }
 
+/// Replaces `encoded` by the next record of a stream, with its length prefix. `None` if the stream
+/// fails or ends within the record.
+pub(crate) fn read_record(stream: &mut impl BufRead, encoded: &mut Vec<u8>) -> Option<()> {
+    encoded.clear();
+    for byte in stream.by_ref().bytes().take(MAX_VARINT_BYTES) {
+        encoded.push(byte.ok()?);
+        if encoded.last() < Some(&0x80) {
+            break;
+        }
+    }
+    let length = u64::try_from(take_varint(&mut &encoded[..]).ok()?).ok()?;
+    let read = stream.take(length).read_to_end(encoded).ok()?;
+    (read as u64 == length).then_some(())
+}
+
 /// Copies encoded records and adds `shift` to each timestamp delta.
 pub(crate) fn put_rebased(
     bytes: &mut Vec<u8>,
@@ -71,8 +89,9 @@ pub(crate) fn put_rebased(
         let mut own = take_bytes(&mut rest)?.ok_or(DecodeError::Null)?;
         let mut moved = vec![take_byte(&mut own)?];
         put_varint(&mut moved, take_varint(&mut own)?.wrapping_add(shift));
-        moved.extend_from_slice(own);
-        put_bytes(bytes, Some(&moved));
+        put_varint(bytes, (moved.len() + own.len()) as i64);
+        bytes.extend_from_slice(&moved);
+        bytes.extend_from_slice(own);
     }
     Ok(())
 }

@@ -40,6 +40,14 @@ impl SegmentWriter {
         if let Some(gap) = self.gap.take() {
             self.append(&gap, &gap.empty_batch());
         }
+        // Copying a large batch would double its memory.
+        if batch.len() >= CHUNK_BYTES {
+            self.flush()?;
+            self.index.append(self.at, header);
+            self.file.write_at(self.at, batch)?;
+            self.at += batch.len() as u64;
+            return Ok(());
+        }
         self.append(header, batch);
         match self.bytes.len() < CHUNK_BYTES {
             true => Ok(()),
