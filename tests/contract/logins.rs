@@ -92,8 +92,6 @@ fn http(listener: &Listener, password: Option<&str>) -> Result<bool> {
     match String::from_utf8_lossy(&output.stdout).rsplit_once('\n') {
         Some((_, "404")) => Ok(true),
         Some((_, "401")) => Ok(false),
-        // A CommitLog takes no password in plaintext.
-        Some((body, "403")) if body.contains("accepted only over TLS") => Ok(false),
         _ => bail!("{output:?}"),
     }
 }

@@ -129,3 +129,23 @@ fn clients_need_a_password_or_a_certificate_and_passwords_reload() -> Result<()>
     ensure!(cli("admin-secret", "topics").is_err() && log.up.members()? == before);
     Ok(())
 }
+
+#[test]
+fn the_http_api_takes_a_password_without_tls() -> Result<()> {
+    let _lock = lock_machine();
+    let auth = json!({ "usersSecretName": "users", "superUsers": ["User:admin"] });
+    let spec = json!({ "tls": { "clients": "Plaintext" }, "auth": auth });
+    let log = Log::start_with(&spec, &[])?;
+    let host = log.broker(0)?.address;
+    for (login, status) in [
+        ("", "401"),
+        ("-u admin:wrong", "401"),
+        ("-u admin:admin-secret", "200"),
+    ] {
+        let found = log.run_shell(&[&format!(
+            "curl -s -o /dev/null -w '%{{http_code}}' {login} http://{host}:7070/subjects"
+        )])?;
+        ensure!(found == status, "{login}: {found}");
+    }
+    Ok(())
+}

@@ -22,6 +22,9 @@ pub struct CommitLogMemberStatus {
     /// Scaling progress; `None` for a single broker.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub size: Option<CommitLogSize>,
+    /// When it last began a salvage or ran an unclean election, in milliseconds since the Unix epoch.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub salvaged_at: Option<i64>,
 }
 
 /// Problem code: some partitions are offline because verification or a write failed.

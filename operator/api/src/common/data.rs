@@ -19,6 +19,9 @@ pub struct DataStatus {
     /// The latest loss of each shard that has had one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub shard_losses: Vec<ShardLoss>,
+    /// When each pod last gave up data in a salvage or an unclean election, in milliseconds since the Unix epoch.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub salvages: BTreeMap<String, i64>,
 }
 
 /// A shard gave up data in order to serve again, because no in-sync member had kept it.
@@ -57,7 +60,7 @@ pub struct DataReset {
     pub id: String,
     /// The pods that lost their volumes.
     pub members: Vec<String>,
-    /// What a rebuild has lost, if one began the reset.
+    /// What a rebuild or a salvage has lost, if one began the reset.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
     /// The shards that lost data, if the members report them. `shardLosses` has the causes.

@@ -80,7 +80,8 @@ impl ResetDetector<'_> {
         } else {
             &[]
         };
-        self.record_reset(&mut data, lost_shards, backups);
+        let salvaged = reports.record_salvages(&mut data.salvages);
+        self.record_reset(&mut data, lost_shards, salvaged, backups);
         let reset = data
             .reset
             .as_ref()
@@ -113,11 +114,12 @@ impl ResetDetector<'_> {
         })
     }
 
-    /// Starts a new reset if shards have lost data, or the volumes show a loss.
+    /// Starts a new reset if shards have lost data, pods have salvaged it, or the volumes show a loss.
     fn record_reset(
         &self,
         data: &mut DataStatus,
         lost_shards: &[ShardLoss],
+        salvaged: Vec<String>,
         backups: Option<&BackupStatus>,
     ) {
         let mut members: Vec<_> = lost_shards
@@ -127,6 +129,14 @@ impl ResetDetector<'_> {
         // Their new volumes must not count as a second loss once they are ready.
         data.volumes.retain(|pod, _| !members.contains(pod));
         members.extend(self.record_volumes(&mut data.volumes));
+        let salvage = (!salvaged.is_empty()).then(|| {
+            format!(
+                "{} gave up data at {}, in a salvage or an unclean election",
+                salvaged.join(", "),
+                reset_id(self.now)
+            )
+        });
+        members.extend(salvaged);
         if members.is_empty() {
             return;
         }
@@ -137,7 +147,7 @@ impl ResetDetector<'_> {
         data.reset = Some(DataReset {
             id: reset_id(self.now),
             members,
-            cause: data.reset.as_ref().and_then(|it| it.cause.clone()),
+            cause: salvage.or_else(|| data.reset.as_ref()?.cause.clone()),
             shards: Vec::from_iter(shards),
             held_backups: held_backups(data.reset.as_ref(), backups),
         });

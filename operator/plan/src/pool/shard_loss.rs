@@ -2,6 +2,7 @@
 //! them: a shard may continue from an intact volume that is out of date, or have no volume at all.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -23,9 +24,22 @@ pub struct ShardReports {
     /// Whether the data is meant to outlast its processes. A loss then holds the backups until the
     /// user accepts it. Otherwise there is no backup, and nothing for the user to decide.
     pub is_persistent: bool,
+    /// When each pod last gave up data in a salvage or an unclean election, in Unix milliseconds.
+    pub salvages: BTreeMap<String, i64>,
 }
 
 impl ShardReports {
+    /// Updates the latest salvage of each pod, and returns the pods that have a new one.
+    pub(super) fn record_salvages(&self, recorded: &mut BTreeMap<String, i64>) -> Vec<String> {
+        let mut pods = Vec::new();
+        for (pod, &time) in &self.salvages {
+            if recorded.insert(pod.clone(), time) != Some(time) {
+                pods.push(pod.clone());
+            }
+        }
+        pods
+    }
+
     /// Updates the latest loss of each shard, and returns those that are new.
     pub(super) fn record(&self, recorded: &mut Vec<ShardLoss>, now: Timestamp) -> Vec<ShardLoss> {
         let mut reports: Vec<_> = self.losses.iter().collect();

@@ -1,6 +1,7 @@
 //! The broker's limits on client connections and memory, derived from its settings and the open-file limit.
 
 use quorate_commit_log_core::{MAX_EXEMPT_PARTITIONS, Tuning};
+use quorate_server_base::client_memory::Limits;
 use quorate_server_base::fd_limit::{FdLimit, FdLimitTooLow};
 use quorate_server_base::http_listeners::ADMIN_MAX_FDS;
 
@@ -12,11 +13,13 @@ const DESCRIPTORS_OF_CLUSTER: usize = ADMIN_MAX_FDS + 512;
 pub const HTTP_MAX_CONNECTIONS: usize = 512;
 /// A partition has two handles to its active segment and one to its recovery point file.
 const DESCRIPTORS_OF_PARTITION: usize = 3;
-/// The connections can always buffer this multiple of the largest request plus the largest response.
-const MIN_BUFFER_FACTOR: usize = 2;
+/// The queue to another broker holds this multiple of the largest request plus the largest response.
+const PEER_QUEUE_FACTOR: usize = 2;
 
 /// Shares of the memory budget, in percent. The rest is for partitions, groups and offsets.
-const BUFFERS_SHARE: u8 = 35;
+const CONNECTIONS_SHARE: u8 = 20;
+const REQUESTS_SHARE: u8 = 16;
+const REPLIES_SHARE: u8 = 16;
 const PRODUCERS_SHARE: u8 = 25;
 const CLEANER_SHARE: u8 = 12;
 const INDEXES_SHARE: u8 = 5;
@@ -32,10 +35,22 @@ pub fn max_clients(settings: &MemberSettings) -> Result<usize, FdLimitTooLow> {
     FdLimit::raise().max_clients(reserved, settings.max_clients)
 }
 
-/// The limit on the request and response bytes that all connections buffer.
-pub fn max_held_bytes(settings: &MemberSettings) -> usize {
-    let least = MIN_BUFFER_FACTOR * (settings.max_request_bytes + settings.max_fetch_bytes);
-    least.max(settings.common.memory_budget().share(BUFFERS_SHARE))
+/// The memory for the clients of all listeners.
+pub fn client_memory(settings: &MemberSettings) -> Limits {
+    let budget = settings.common.memory_budget();
+    Limits {
+        connections: budget.share(CONNECTIONS_SHARE),
+        requests: budget.share(REQUESTS_SHARE),
+        replies: budget.share(REPLIES_SHARE),
+    }
+}
+
+/// The limit on the bytes queued for another broker. It has room for replication besides all the
+/// requests and responses that are relayed for clients.
+pub fn max_peer_queue_bytes(settings: &MemberSettings) -> usize {
+    let clients = client_memory(settings);
+    let replication = PEER_QUEUE_FACTOR * (settings.max_request_bytes + settings.max_fetch_bytes);
+    replication.max(clients.requests + clients.replies)
 }
 
 /// The memory limits of the logs and their compaction.

@@ -11,6 +11,7 @@ use quorate_member_runtime::backup::Backups;
 use quorate_member_runtime::metadata::MetadataGroup;
 use quorate_member_runtime::{ClientListener, Member, Protocol};
 use quorate_server_base::auth::Authenticator;
+use quorate_server_base::client_memory;
 use quorate_server_base::client_tls::watch_client_ca;
 use quorate_store::{Disk, RealFs};
 use quorate_wire::RecoveryProgress;
@@ -26,6 +27,7 @@ use crate::{KIND, auth, backup, cluster, declarations, disk_space, external_addr
 
 /// Runs the broker until a signal stops it.
 pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
+    client_memory::configure(limits::client_memory(&settings));
     let member = Member::start(KIND, &settings.common)?;
     let volume = member
         .open_volume(&settings.data_dir, disk_space::RESERVE_BYTES)
@@ -39,12 +41,18 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         None => None,
     };
     let issuer = Issuer::start(&settings.oauth, Schedule::default())?;
+    let (folder, id) = (settings.data_dir.display(), settings.broker_id());
+    let disk = RealFs::open(&settings.data_dir)
+        .with_context(|| format!("data-dir: {folder} cannot be used"))?;
+    let disk: Disk = Arc::new(disk);
     let options = Options {
         external_listener,
         issuer: issuer.clone(),
         max_clients: limits::max_clients(&settings)?,
         max_request_bytes: settings.max_request_bytes,
-        max_held_bytes: limits::max_held_bytes(&settings),
+        memory: client_memory::global().clone(),
+        max_peer_queue_bytes: limits::max_peer_queue_bytes(&settings),
+        disk: Arc::clone(&disk),
         drain_timeout: settings.common.drain_timeout(),
         tls: member.client_tls(Protocol::Kafka),
         client_ca: settings
@@ -56,10 +64,6 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         metrics: Metrics::new(&member.registry, settings.max_offset_series)?,
     };
 
-    let (folder, id) = (settings.data_dir.display(), settings.broker_id());
-    let disk = RealFs::open(&settings.data_dir)
-        .with_context(|| format!("data-dir: {folder} cannot be used"))?;
-    let disk: Disk = Arc::new(disk);
     disk_space::watch(volume.free_space(), &member.registry)?;
     let backups = Backups::new(&member, &settings.backup)?;
     let status = Arc::new(BrokerStatus::new(member.info.clone()));
@@ -159,8 +163,7 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     let url = (settings.common.scheme(), settings.http_port);
     let (report_skipped, skipped_schemas) = watch::channel(None);
     let mut routes = Api::new(running.broker.clone(), id, url).routes(report_skipped);
-    // Passwords are accepted only over TLS. The routes refuse a request that has no principal.
-    if let Some(users) = users.filter(|_| settings.common.has_client_tls()) {
+    if let Some(users) = users {
         routes = routes.layer(from_fn_with_state(users, check_password));
     }
     member.serve_clients(ClientListener {

@@ -88,6 +88,7 @@ impl StatusSource for StatusReporter {
             offline_partitions: report.offline.len() as u64,
             lagging_partitions: report.under_replicated as u64,
             clients: report.clients as u64,
+            salvaged_at: report.salvaged_at,
             size: self.group.as_ref().map(|_| report.size),
         };
         let ready = self.readiness().is_ok();

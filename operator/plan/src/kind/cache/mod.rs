@@ -169,6 +169,7 @@ impl StatefulKind for Caches {
         pool::ShardReports {
             losses: reports.flat_map(|own| own.shard_losses).collect(),
             is_persistent: valid.persistence.is_some(),
+            ..Default::default()
         }
     }
 

@@ -12,6 +12,8 @@ mod example;
 mod impacts;
 mod listener;
 mod oauth;
+#[cfg(test)]
+mod salvage_tests;
 mod users;
 mod validate;
 
@@ -193,6 +195,17 @@ impl StatefulKind for CommitLogs {
         Durability::Copies {
             per_pool: vec![1],
             id: |member| member.id().map(str::to_owned),
+        }
+    }
+
+    fn shard_reports(_: &ValidCommitLog, members: &ObservedMembers<'_>) -> pool::ShardReports {
+        let salvages = members.members.values().filter_map(|member| {
+            let time = member.kind_status::<CommitLogMemberStatus>()?.salvaged_at?;
+            Some((members.pod_name(member.ordinal), time))
+        });
+        pool::ShardReports {
+            salvages: salvages.collect(),
+            ..Default::default()
         }
     }
 

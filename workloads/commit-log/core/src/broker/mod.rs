@@ -235,6 +235,11 @@ impl Broker {
         self.clients.partition_limit.take()
     }
 
+    /// Whether a client of this broker has given up records in an unclean election since the last call.
+    pub fn take_unclean_election(&mut self) -> bool {
+        std::mem::take(&mut self.clients.has_unclean_election)
+    }
+
     /// Sets how far the machine's clock is ahead of `now`. A record timestamp is valid if it is valid by either clock.
     pub fn set_clock_skew(&mut self, skew: Millis) {
         self.replicas.set_clock_skew(skew);

@@ -89,6 +89,8 @@ pub struct Clients {
     pub errors: BTreeMap<ErrorCode, u64>,
     /// The message of the latest refusal at the partition limit, until the shell takes it.
     pub partition_limit: Option<String>,
+    /// Whether a client has run an unclean election, until the shell takes it.
+    pub has_unclean_election: bool,
 }
 
 #[derive(Debug, Default)]

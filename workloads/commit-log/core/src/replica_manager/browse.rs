@@ -10,9 +10,6 @@ use super::ReplicaManager;
 use crate::Offset;
 use crate::partition::Partition;
 
-/// A batch that decompresses to more than this is not shown.
-const MAX_DECOMPRESSED_BYTES: usize = 16 << 20;
-
 /// A page of batches from a partition.
 #[derive(Debug)]
 pub struct RecordPage {
@@ -33,6 +30,14 @@ pub struct PageEnd {
 }
 
 impl RecordPage {
+    /// A batch that decompresses to more than this is not shown.
+    pub const MAX_DECOMPRESSED_BYTES: usize = 16 << 20;
+
+    /// Its batches as they are stored.
+    pub fn batches(&self) -> &[Bytes] {
+        &self.batches
+    }
+
     /// The response to a `read_committed` fetch from this offset.
     pub fn fetched(from: Offset, fetched: FetchedPartition) -> Self {
         Self {
@@ -61,7 +66,7 @@ impl RecordPage {
             }
             let mut left = None;
             let is_read = !aborted.is_visible(&batch)
-                || batch.for_each_record(MAX_DECOMPRESSED_BYTES, |record, encoded| {
+                || batch.for_each_record(Self::MAX_DECOMPRESSED_BYTES, |record, encoded| {
                     let is_wanted = left.is_none() && record.offset >= self.from;
                     if is_wanted && !takes(record, encoded) {
                         left = Some(record.offset);

@@ -11,7 +11,7 @@ use quorate_server_base::write_timeout::WriteTimeout;
 use tokio::io::{AsyncReadExt, ReadHalf, WriteHalf};
 use tokio_util::sync::CancellationToken;
 
-use super::memory_budget::Reservation;
+use super::held_memory::HeldMemory;
 use super::response_writer::write_chunks;
 use super::shard::{Outbox, Shard};
 use super::{now, refusals, token_login};
@@ -182,7 +182,7 @@ async fn read_large_frame(
     reader: &mut ReadHalf<WriteTimeout<Conn>>,
     start: &[u8],
     length: usize,
-    reservation: &Reservation,
+    reservation: &HeldMemory,
 ) -> io::Result<Option<Bytes>> {
     reservation.reserve(length, now).await;
     let mut frame = BytesMut::with_capacity(length);

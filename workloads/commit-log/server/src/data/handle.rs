@@ -6,6 +6,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use quorate_commit_log_core::{Broker, Identity, Users};
 use quorate_kafka::{Reader, Request, encode_request, read_response};
+use quorate_server_base::client_memory::{self, Use};
 use quorate_server_base::trace::{Span, SpanKind};
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -55,7 +56,10 @@ impl BrokerHandle {
             frame = trace_tag::attach(frame, trace);
         }
         let (sender, receiver) = oneshot::channel();
-        let then = Box::new(move |frame| drop(sender.send(frame)));
+        let then = Box::new(move |frame: Bytes| {
+            let memory = client_memory::global().charge(Use::Reply, frame.len());
+            drop(sender.send(memory.attach(frame)));
+        });
         self.run(move |broker| broker.relay(to, identity, frame, then, now()))
             .await?;
         let mut reader = Reader::new(receiver.await.ok()?, usize::MAX);

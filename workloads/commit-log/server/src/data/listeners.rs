@@ -22,6 +22,10 @@ use super::shard::Shard;
 
 /// Load balancers drop idle connections silently, and those would count against the limit forever.
 const KEEPALIVE: Duration = Duration::from_secs(60);
+/// The memory of a connection's task, session and idle buffer.
+const CONNECTION_BYTES: usize = 3 << 10;
+/// The same with the state and the buffers of TLS.
+const TLS_CONNECTION_BYTES: usize = 12 << 10;
 
 /// What the connections of both listeners share.
 pub struct Listeners {
@@ -44,6 +48,11 @@ impl Listeners {
         external: Option<TcpListener>,
         stop: &CancellationToken,
     ) -> impl Future<Output = ()> + use<> {
+        let connection_bytes = if self.tls.is_some() || self.client_tls.is_some() {
+            TLS_CONNECTION_BYTES
+        } else {
+            CONNECTION_BYTES
+        };
         let run = |name, listener, is_external| {
             let (this, refused) = (
                 Rc::clone(&self),
@@ -52,6 +61,7 @@ impl Listeners {
             let limit = self.permits.available_permits();
             let acceptor = Acceptor {
                 keepalive: Some(KEEPALIVE),
+                connection_bytes,
                 on_over_limit: Some(Box::new(move || refused.inc())),
                 ..Acceptor::new(name, listener, self.tls.clone(), limit)
             };

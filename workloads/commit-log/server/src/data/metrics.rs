@@ -32,8 +32,6 @@ pub struct Metrics {
     pub refused: IntCounter,
     /// Stalled connections that were closed to free memory.
     pub evicted: IntCounter,
-    /// The bytes buffered by all connections.
-    pub held_bytes: IntGauge,
     /// The duration of a flush round.
     pub flush_seconds: Histogram,
     /// The bytes verified by scrubbing.
@@ -114,15 +112,11 @@ impl Metrics {
             )?,
             refused: add.counter(
                 "refused_connections_total",
-                "Connections refused because maxClients was reached",
+                "Connections refused because maxClients or the memory for connections was reached",
             )?,
             evicted: add.counter(
                 "dismissed_connections_total",
                 "Stalled connections closed to free buffer memory",
-            )?,
-            held_bytes: add.gauge(
-                "held_bytes",
-                "Bytes buffered for incomplete requests and unsent responses",
             )?,
             flush_seconds: histogram(
                 "flush_seconds",

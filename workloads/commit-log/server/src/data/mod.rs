@@ -4,8 +4,8 @@ mod cleaner;
 mod connection;
 mod flush;
 mod handle;
+mod held_memory;
 mod listeners;
-mod memory_budget;
 mod metrics;
 mod offset_metrics;
 mod peers;
@@ -33,11 +33,13 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use quorate_commit_log_core::{Broker, Millis, StandaloneController};
+use quorate_server_base::client_memory::ClientMemory;
 use quorate_server_base::client_tls::{ClientCa, ClientTls};
 use quorate_server_base::fault_hooks::unix_time;
 use quorate_server_base::health::Heartbeat;
 use quorate_server_base::required_task::required;
 use quorate_server_base::tls::Tls;
+use quorate_store::Disk;
 use quorate_wire::RecoveryProgress;
 use quorate_wire::commit_log::CommitLogSize;
 use tokio::net::TcpListener;
@@ -52,7 +54,6 @@ use crate::cluster::ClusterLinks;
 use crate::oauth::Issuer;
 use handle::JobQueue;
 use listeners::Listeners;
-use memory_budget::MemoryBudget;
 use shard::Shard;
 use transport::Transport;
 
@@ -78,8 +79,12 @@ pub struct Options {
     pub max_clients: usize,
     /// The request size limit.
     pub max_request_bytes: usize,
-    /// Limit on the request and response bytes buffered by all connections.
-    pub max_held_bytes: usize,
+    /// The budget for the requests and responses of clients.
+    pub memory: ClientMemory,
+    /// Limit on the bytes queued for each other broker. Replication never waits for `memory`.
+    pub max_peer_queue_bytes: usize,
+    /// The broker's disk.
+    pub disk: Disk,
     /// How long connections get to finish after `stop`, before the logs are closed.
     pub drain_timeout: Duration,
     /// If set, clients connect with TLS.
@@ -130,6 +135,8 @@ pub struct Report {
     pub failing_retention: Vec<String>,
     /// One message per recent salvage.
     pub losses: Vec<String>,
+    /// When the latest salvage on this disk began.
+    pub salvaged_at: Option<Millis>,
     /// Partitions with no live replica. They count in the metric only: every restart of a sole replica's broker causes some.
     pub without_live_replica: usize,
     /// Whether new idempotent producers were recently refused for lack of memory.
@@ -209,15 +216,17 @@ async fn serve(
     stop: CancellationToken,
 ) -> io::Result<()> {
     let listener = TcpListener::from_std(listener)?;
-    let budget = MemoryBudget::new(options.max_held_bytes);
-    let mut shard = Shard::new(broker, options.metrics.clone(), budget);
+    let mut shard = Shard::new(broker, options.metrics.clone(), options.memory);
+    shard.salvaged_at = salvage::last_time(&options.disk)?;
     shard.issuer = options.issuer;
     let shard = Rc::new(RefCell::new(shard));
     match mode {
         Mode::Standalone(controller) => {
             shard.borrow_mut().transport = Some(Transport::Standalone(controller))
         }
-        Mode::Cluster(links, own) => peers::connect(&shard, *links, own, options.max_held_bytes),
+        Mode::Cluster(links, own) => {
+            peers::connect(&shard, *links, own, options.max_peer_queue_bytes);
+        }
     }
     spawn_local(required(
         "broker timers",
@@ -228,7 +237,7 @@ async fn serve(
     let reading = spawn_local(read::run(Rc::clone(&shard)));
     let cleaning = spawn_local(cleaner::run(Rc::clone(&shard)));
     let scrubbing = spawn_local(scrub::run(Rc::clone(&shard)));
-    let salvaging = spawn_local(salvage::run(Rc::clone(&shard)));
+    let salvaging = spawn_local(salvage::run(Rc::clone(&shard), options.disk));
     let client_tls = options
         .tls
         .clone()

@@ -12,12 +12,13 @@ use quorate_commit_log_core::{
     BadRequest, Broker, CleanJob, ClientId, Errors, Flush, Flushes, Frame, Identity, Millis,
     PartitionId, ReadJob, Scrub,
 };
+use quorate_server_base::client_memory::{ClientMemory, Use};
 use quorate_server_base::fault_hooks::unix_time;
 use quorate_store::LogError;
 use quorate_wire::commit_log::CommitLogSize;
 use tokio::sync::Notify;
 
-use super::memory_budget::{Direction, MemoryBudget, Reservation};
+use super::held_memory::{HeldMemory, select_victims};
 use super::recovery_progress::ProgressTracker;
 use super::replay_throttle::ReplayThrottle;
 use super::transport::Transport;
@@ -27,6 +28,8 @@ use crate::oauth::Issuer;
 
 /// Limit on concurrent reads of cold data.
 const MAX_READS: usize = 8;
+/// Fetches leave this fraction of the memory for replies to the HTTP API.
+const HTTP_HEADROOM_DIVISOR: usize = 8;
 /// How long a refused producer keeps the problem in the status.
 const REFUSAL_REPORT_TIME: Millis = 60_000;
 /// How long a salvage keeps the problem in the status.
@@ -39,9 +42,9 @@ pub type Flushed = Vec<(PartitionId, Flush, io::Result<()>)>;
 pub struct Outbox {
     frames: RefCell<VecDeque<Frame>>,
     /// The response bytes not sent yet.
-    unsent: Reservation,
+    unsent: HeldMemory,
     /// The whole length of the request that is being read, until it is handled.
-    pub unhandled: Reservation,
+    pub unhandled: HeldMemory,
     /// Signals that the connection must close to free memory.
     pub evicted: Notify,
     /// Signals that the connection must close because the broker is isolated.
@@ -53,11 +56,11 @@ pub struct Outbox {
 }
 
 impl Outbox {
-    fn new(budget: &Rc<MemoryBudget>) -> Self {
+    fn new(memory: &ClientMemory) -> Self {
         Self {
             frames: RefCell::default(),
-            unsent: Reservation::new(budget, Direction::Response),
-            unhandled: Reservation::new(budget, Direction::Request),
+            unsent: HeldMemory::new(memory, Use::Reply),
+            unhandled: HeldMemory::new(memory, Use::Request),
             evicted: Notify::new(),
             isolated: Notify::new(),
             filled: Notify::new(),
@@ -95,7 +98,7 @@ pub struct Shard {
     pub transport: Option<Transport>,
     pub issuer: Option<Arc<Issuer>>,
     pub metrics: Metrics,
-    pub budget: Rc<MemoryBudget>,
+    memory: ClientMemory,
     /// Wakes the flush task.
     pub appended: Rc<Notify>,
     /// Wakes the read task, which takes `new_reads`.
@@ -116,17 +119,19 @@ pub struct Shard {
     refusals: Option<(u64, Millis)>,
     /// When each recent salvage ended, and a description of its loss.
     pub losses: Vec<(Millis, String)>,
+    /// When the latest salvage on this disk began.
+    pub salvaged_at: Option<Millis>,
     clients: BTreeMap<ClientId, Rc<Outbox>>,
 }
 
 impl Shard {
-    pub fn new(broker: Broker, metrics: Metrics, budget: Rc<MemoryBudget>) -> Self {
+    pub fn new(broker: Broker, metrics: Metrics, memory: ClientMemory) -> Self {
         Self {
             broker,
             transport: None,
             issuer: None,
             metrics,
-            budget,
+            memory,
             appended: Rc::default(),
             read_started: Rc::default(),
             new_reads: Vec::new(),
@@ -139,6 +144,7 @@ impl Shard {
             progress: ProgressTracker::default(),
             refusals: None,
             losses: Vec::new(),
+            salvaged_at: None,
             clients: BTreeMap::new(),
         }
     }
@@ -146,7 +152,7 @@ impl Shard {
     pub fn connect(&mut self, identity: Identity, is_encrypted: bool) -> (ClientId, Rc<Outbox>) {
         let (client, outbox) = (
             self.broker.connect_from(identity, is_encrypted),
-            Rc::new(Outbox::new(&self.budget)),
+            Rc::new(Outbox::new(&self.memory)),
         );
         self.clients.insert(client, Rc::clone(&outbox));
         (client, outbox)
@@ -159,7 +165,7 @@ impl Shard {
 
     pub fn request(&mut self, client: ClientId, frame: Bytes) -> Result<(), BadRequest> {
         self.metrics.requests.inc();
-        self.broker.set_fetch_budget(self.budget.available());
+        self.update_fetch_budget();
         let taken = self.broker.request(client, frame, now());
         self.deliver();
         taken
@@ -240,7 +246,7 @@ impl Shard {
 
     /// Runs the broker's timers. Returns the next deadline, at most `latest`.
     pub fn tick(&mut self, latest: Millis) -> Millis {
-        self.broker.set_fetch_budget(self.budget.available());
+        self.update_fetch_budget();
         self.broker
             .set_clock_skew(unix_time().as_millis() as Millis - now());
         self.next_tick = self.broker.tick(now()).min(latest);
@@ -252,14 +258,23 @@ impl Shard {
         self.next_tick
     }
 
-    /// Closes stalled connections when the memory budget is more than half used, or a request waits.
+    /// Shrinks fetch responses to the free memory. Followers' fetches are exempt.
+    fn update_fetch_budget(&mut self) {
+        let headroom = self.memory.limit(Use::Reply) / HTTP_HEADROOM_DIVISOR;
+        let available = self.memory.available(Use::Reply);
+        self.broker
+            .set_fetch_budget(available.saturating_sub(headroom));
+    }
+
+    /// Closes stalled connections when their memory is more than half used, or a request waits.
     pub fn evict_stalled(&self) {
-        let shares = self.clients.values();
-        let shares = shares.flat_map(|one| [(&one.unsent, one), (&one.unhandled, one)]);
-        for outbox in self.budget.select_victims(shares, now()) {
+        let requests = self.clients.values().map(|it| (&it.unhandled, it));
+        let replies = self.clients.values().map(|it| (&it.unsent, it));
+        let mut victims = select_victims(&self.memory, Use::Request, requests, now());
+        victims.extend(select_victims(&self.memory, Use::Reply, replies, now()));
+        for outbox in victims {
             outbox.evicted.notify_one();
         }
-        self.metrics.held_bytes.set(self.budget.held() as i64);
     }
 
     /// Whether the metadata changed since the last report. A rolling restart must not act on a stale one.
@@ -331,6 +346,7 @@ impl Shard {
             offline: errors.chain(leaderless).collect(),
             failing_retention: failing_retention.collect(),
             losses: self.losses.iter().map(|(_, it)| it.clone()).collect(),
+            salvaged_at: self.salvaged_at,
             without_live_replica: self.broker.partitions_without_live_replica(),
             refuses_producers,
             recovery: self.progress.update(&self.broker),
@@ -385,7 +401,7 @@ impl Shard {
                 outbox.put(frame);
             }
         }
-        self.broker.set_fetch_budget(self.budget.available());
+        self.update_fetch_budget();
         self.metrics
             .record_produces(&self.broker.take_produce_outcomes(), now());
         while self.reads_in_flight < MAX_READS

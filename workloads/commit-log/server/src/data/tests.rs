@@ -9,6 +9,7 @@ use quorate_kafka::apis::*;
 use quorate_kafka::{
     NewRecord, ProducerStamp, Reader, Request, build_batch, encode_request, read_response,
 };
+use quorate_server_base::client_memory::{Limits, Use};
 use quorate_server_base::metrics::Registry;
 use quorate_server_base::refusals::{Cause, is_recent};
 use quorate_store::MemFs;
@@ -19,6 +20,7 @@ const HELD: usize = 6 << 20;
 
 pub(crate) struct Member {
     metrics: Metrics,
+    memory: ClientMemory,
     address: SocketAddr,
     pub(crate) running: Running,
     stop: CancellationToken,
@@ -59,7 +61,13 @@ impl Member {
             external_listener: None,
             max_clients: 4,
             max_request_bytes: 4 << 20,
-            max_held_bytes: HELD,
+            memory: ClientMemory::new(Limits {
+                connections: 0,
+                requests: HELD,
+                replies: HELD,
+            }),
+            max_peer_queue_bytes: HELD,
+            disk: Arc::new(disk.clone()),
             drain_timeout: Duration::from_secs(60),
             tls: None,
             client_ca: None,
@@ -70,6 +78,7 @@ impl Member {
         let stop = CancellationToken::new();
         Self {
             metrics: options.metrics.clone(),
+            memory: options.memory.clone(),
             address,
             running: start(
                 listener,
@@ -271,7 +280,7 @@ fn a_slow_reader_gets_backpressure_and_every_response() {
     member.write(&[&vec![7; 1_000_000]]);
     let (client, requested) = (member.client(), 200);
     (0..requested).for_each(|_| send(&client, 12, &fetch(0)));
-    let held = || member.metrics.held_bytes.get();
+    let held = || member.memory.used(Use::Reply);
     wait("a response is buffered", || held() >= 1_000_000);
     assert!(held() < 2_000_000, "{}", held());
     for _ in 0..requested {
@@ -291,7 +300,7 @@ fn a_stalled_request_is_evicted_and_counted_as_a_refusal() {
     start[..4].copy_from_slice(&(4_u32 << 20).to_be_bytes());
     stalled.write_all(&start).unwrap();
     wait("the whole length is reserved", || {
-        member.metrics.held_bytes.get() == 4 << 20
+        member.memory.used(Use::Request) == 4 << 20
     });
     member.write(&[&vec![7; 1_000_000]]);
     assert_eq!(member.metrics.evicted.get(), 1);

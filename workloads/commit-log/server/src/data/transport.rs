@@ -6,6 +6,7 @@ use bytes::Bytes;
 use quorate_commit_log_core::cluster::{Envelope, Message};
 use quorate_commit_log_core::{Broker, Millis, StandaloneController};
 use quorate_member_runtime::bus::Bus;
+use quorate_server_base::client_memory::{self, Use};
 use quorate_server_base::trace::{OpenSpans, Span, SpanKind};
 use tokio::sync::mpsc;
 
@@ -66,7 +67,14 @@ impl ClusterTransport {
                     self.deliver(envelope, broker, now);
                 } else {
                     let name = format!("{}{to}", self.prefix);
-                    self.bus.send(&name.into(), envelope.encode());
+                    let is_for_client = matches!(envelope.message, Message::RelayResponse(_));
+                    let mut message = envelope.encode();
+                    // Uncounted responses could fill the queue, which would drop replication.
+                    if is_for_client {
+                        let memory = client_memory::global().charge(Use::Reply, message.len());
+                        message = memory.attach(message);
+                    }
+                    self.bus.send(&name.into(), message);
                 }
             }
         }

@@ -1,4 +1,4 @@
-//! Authentication of HTTP clients: Basic, with the users of SASL. Like PLAIN, it is accepted only over TLS.
+//! Authentication of HTTP clients: Basic, with the users of SASL.
 
 use std::sync::Arc;
 
@@ -9,7 +9,6 @@ use axum::response::{IntoResponse, Response};
 use quorate_commit_log_core::Users;
 use quorate_server_base::auth::{Challenge, Credentials, Principal};
 use quorate_server_base::http::problem::{ApiError, HttpError};
-use quorate_server_base::http_listeners::Plaintext;
 use tokio::sync::watch;
 
 use super::Api;
@@ -47,18 +46,11 @@ pub async fn authenticate(
     mut request: Request,
     next: Next,
 ) -> Result<Response, HttpError> {
-    let is_plaintext = request.extensions().get::<Plaintext>().is_some();
-    let is_encrypted = api.scheme == "https" && !is_plaintext;
     let user = request
         .extensions_mut()
         .remove()
-        .map(|Principal(name)| name)
-        .filter(|_| !is_plaintext);
+        .map(|Principal(name)| name);
     let Some(access) = api.with_broker(|broker| broker.log_in(user)).await? else {
-        require(
-            is_encrypted,
-            "Passwords are accepted only over TLS. Use https, and set spec.tls.clients to Tls.",
-        )?;
         return Ok(CHALLENGE.into_response());
     };
     request.extensions_mut().insert(access);

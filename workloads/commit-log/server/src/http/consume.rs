@@ -7,10 +7,12 @@ use std::time::{Duration, Instant};
 use ::http::StatusCode;
 use axum::extract::{Request, State};
 use axum::{Extension, Json};
+use bytes::Bytes;
 use quorate_commit_log_core::cluster::acls::Operation;
 use quorate_commit_log_core::{Access, ErrorCode, RecordPage};
 use quorate_kafka::apis::FetchedPartition;
 use quorate_kafka::{Reader, Value, Version, Writer};
+use quorate_server_base::client_memory::{self, Reservation, Use};
 use quorate_server_base::http::base64::Base64;
 use quorate_server_base::http::problem::{ApiError, HttpError, bad_request, busy};
 use serde::{Deserialize, Serialize};
@@ -21,6 +23,7 @@ use utoipa::ToSchema;
 use super::auth::require;
 use super::consumer::{Consumer, Cursor, Position, check};
 use super::error::{conflict, unavailable};
+use super::memory::reserve_decoding;
 use super::records::Payload;
 use super::topics::no_topic;
 use super::{Api, Name, json_body, name};
@@ -112,9 +115,9 @@ pub async fn poll(
         .poll_permits
         .try_acquire()
         .map_err(|_| busy("too many polls are in progress"))?;
-    let body: PollBody = json_body(request).await?;
-    body.validate()?;
     let metadata = api.metadata().await?;
+    let (mut body, memory) = json_body::<PollBody>(request).await?;
+    body.validate()?;
     for topic in &body.topics {
         require(
             access.topic(Operation::Read, topic),
@@ -122,13 +125,19 @@ pub async fn poll(
         )?;
         metadata.topics.get(topic).ok_or_else(|| no_topic(topic))?;
     }
-    let mut cursor = match &body.cursor {
-        Some(cursor) => decode(cursor)?,
+    let is_joining = body.cursor.is_none();
+    let mut cursor = match body.cursor.take() {
+        Some(cursor) => decode(&cursor)?,
         None => Cursor {
             member: format!("http-{:032x}", fastrand::u128(..)),
             ..Default::default()
         },
     };
+    // Decoding waits for the same memory, so the poll keeps only what the metadata bounds.
+    body.topics.sort();
+    body.topics.dedup();
+    body.topics.shrink_to_fit();
+    drop(memory);
     let (until, mut wait) = (
         Instant::now() + Duration::from_millis(body.wait_ms),
         Duration::ZERO,
@@ -136,7 +145,6 @@ pub async fn poll(
     let records = loop {
         let round = async {
             read(
-                &api,
                 &Consumer::connect(&api, &access, &group).await?,
                 &body,
                 &mut cursor,
@@ -158,7 +166,7 @@ pub async fn poll(
             Err(error) => {
                 if let Err(error) = back_off(error, until).await {
                     // The client has no cursor for this member, which would hold its partitions.
-                    if body.cursor.is_none()
+                    if is_joining
                         && let Ok(consumer) = Consumer::connect(&api, &access, &group).await
                     {
                         let _ = consumer.leave(&mut cursor).await;
@@ -193,10 +201,9 @@ pub async fn leave(
     request: Request,
 ) -> Result<StatusCode, HttpError> {
     let group = readable_group(&access, group)?;
-    let (mut cursor, started) = (
-        decode(&json_body::<LeaveBody>(request).await?.cursor)?,
-        Instant::now(),
-    );
+    let (body, _memory) = json_body::<LeaveBody>(request).await?;
+    let mut cursor = decode(&body.cursor)?;
+    let started = Instant::now();
     loop {
         let attempt = async {
             Consumer::connect(&api, &access, &group)
@@ -287,7 +294,6 @@ async fn back_off(error: ErrorCode, since: Instant) -> Result<(), ApiError> {
 
 /// One round: commits, takes the assignment, and fetches from each leader.
 async fn read(
-    api: &Api,
     consumer: &Consumer<'_>,
     body: &PollBody,
     cursor: &mut Cursor,
@@ -315,16 +321,7 @@ async fn read(
             Duration::ZERO
         };
         match consumer.fetch(leader, positions, wait).await {
-            Ok(fetched) => {
-                let _permit = api.read_permits.acquire().await;
-                let decoding = spawn_blocking(move || {
-                    fetched
-                        .into_iter()
-                        .for_each(|(position, it)| page.add(position, it));
-                    page
-                });
-                page = decoding.await.map_err(|_| ErrorCode::REQUEST_TIMED_OUT)?;
-            }
+            Ok(fetched) => page = page.extend(fetched).await?,
             Err(error) => page.error = error,
         }
         if page.is_full() {
@@ -346,6 +343,8 @@ struct Page {
     reset: OffsetReset,
     records: Vec<ConsumedRecord>,
     bytes: usize,
+    /// Counts the records while the poll fetches from further leaders.
+    memory: Reservation,
     /// The positions that have moved.
     positions: Vec<Position>,
     error: ErrorCode,
@@ -354,6 +353,36 @@ struct Page {
 impl Page {
     fn is_full(&self) -> bool {
         self.records.len() >= self.limit || self.bytes >= MAX_BYTES
+    }
+
+    /// Decodes a fetch response on a blocking thread, or drops it if memory is short.
+    async fn extend(
+        mut self,
+        fetched: Vec<(Position, FetchedPartition)>,
+    ) -> Result<Self, ErrorCode> {
+        let batches = Vec::from_iter(fetched.iter().filter_map(|(_, it)| it.records.clone()));
+        let own: usize = batches.iter().map(Bytes::len).sum();
+        let memory = client_memory::global();
+        // Other brokers do not know this one's free memory, so their responses can exceed it.
+        let others = memory.used(Use::Reply).saturating_sub(own);
+        let decoding = if own > 0 && others > memory.limit(Use::Reply) {
+            None
+        } else {
+            reserve_decoding(&batches).await.ok()
+        };
+        let Some(decoding) = decoding else {
+            self.error = ErrorCode::REQUEST_TIMED_OUT;
+            return Ok(self);
+        };
+        let decoded = spawn_blocking(move || {
+            for (position, partition) in fetched {
+                self.add(position, partition);
+            }
+            self.memory = memory.charge(Use::Reply, self.bytes + size_of_val(&self.records[..]));
+            drop(decoding);
+            self
+        });
+        decoded.await.map_err(|_| ErrorCode::REQUEST_TIMED_OUT)
     }
 
     fn add(&mut self, position: Position, fetched: FetchedPartition) {

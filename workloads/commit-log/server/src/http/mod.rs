@@ -6,6 +6,7 @@ mod consume;
 mod consumer;
 mod error;
 mod groups;
+mod memory;
 mod produce;
 mod records;
 #[cfg(test)]
@@ -22,6 +23,7 @@ use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, Request};
 use quorate_commit_log_core::cluster::ClusterMetadata;
 use quorate_commit_log_core::{Access, Broker, ErrorCode};
+use quorate_server_base::http::admission::Admitted;
 use quorate_server_base::http::body;
 use quorate_server_base::http::openapi::{self, Security};
 use quorate_server_base::http::parameters::Parameters;
@@ -37,24 +39,24 @@ use utoipa_axum::routes;
 
 pub use self::auth::check_password;
 use self::error::unavailable;
+pub use self::memory::admit_body;
 use crate::data::BrokerHandle;
 
 /// How long a request waits for the data thread.
 const JOB_TIMEOUT: Duration = Duration::from_secs(10);
-/// Limit on concurrent record reads, because decompression takes memory.
+/// Limit on concurrent record reads, which bounds the pages that wait to be decoded.
 const MAX_CONCURRENT_READS: usize = 4;
-/// Limit on concurrent writes, which bounds the memory of their bodies.
-const MAX_CONCURRENT_WRITES: usize = 64;
 /// Limit on concurrent polls of group members, which mostly wait.
 const MAX_CONCURRENT_POLLS: usize = 256;
 const MAX_BODY_BYTES: usize = 1 << 20;
+/// A body is in memory twice at a time: as JSON and parsed, and then as a batch and as a request.
+const BODY_COPIES: usize = 2;
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The state that the handlers share.
 pub struct Api {
     broker: BrokerHandle,
     read_permits: Semaphore,
-    write_permits: Semaphore,
     poll_permits: Semaphore,
     broker_id: i32,
     /// The scheme and port of this API, which are the same on all brokers.
@@ -71,7 +73,6 @@ impl Api {
         Self {
             broker,
             read_permits: Semaphore::new(MAX_CONCURRENT_READS),
-            write_permits: Semaphore::new(MAX_CONCURRENT_WRITES),
             poll_permits: Semaphore::new(MAX_CONCURRENT_POLLS),
             broker_id,
             scheme,
@@ -93,6 +94,7 @@ impl Api {
             })
             .method_not_allowed_fallback(method_not_allowed)
             .layer(axum::middleware::from_fn_with_state(Arc::clone(&api), auth::authenticate))
+            .layer(axum::middleware::from_fn(memory::count_response))
             .with_state(api);
         // A layer runs after routing, so only an outer router can change the path.
         Router::new()
@@ -150,16 +152,13 @@ async fn trim_trailing_slash(mut request: Request) -> Request {
     request
 }
 
-/// The body of a request that takes no query parameters.
-async fn json_body<T: DeserializeOwned>(request: Request) -> Result<T, ApiError> {
+/// The body of a request that takes no query parameters, and the memory to hold while it is used.
+async fn json_body<T: DeserializeOwned>(request: Request) -> Result<(T, Admitted), ApiError> {
     Parameters::of(request.uri(), &[])?;
-    body::json(
-        request,
-        BODY_TIMEOUT,
-        MAX_BODY_BYTES,
-        "the body size limit of this route",
-    )
-    .await
+    let memory = admit_body(&request, MAX_BODY_BYTES, BODY_COPIES).await?;
+    let limit_name = "the body size limit of this route";
+    let body = body::json(request, BODY_TIMEOUT, MAX_BODY_BYTES, limit_name).await?;
+    Ok((body, memory))
 }
 
 fn name(name: Name, field: &str) -> Result<String, ApiError> {

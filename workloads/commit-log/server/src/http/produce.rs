@@ -10,7 +10,7 @@ use quorate_commit_log_core::Access;
 use quorate_commit_log_core::cluster::acls::Operation;
 use quorate_kafka::apis::ProduceRequest;
 use quorate_kafka::{ErrorCode, NewRecord, ProducerStamp, build_batch, partition_for};
-use quorate_server_base::http::problem::{ApiError, HttpError, bad_request, busy};
+use quorate_server_base::http::problem::{ApiError, HttpError, bad_request};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -64,12 +64,9 @@ pub async fn produce(
         access.topic(Operation::Write, &topic),
         "No ACL allows Write on the topic.",
     )?;
-    let permit = api
-        .write_permits
-        .try_acquire()
-        .map_err(|_| busy("too many writes are in progress"))?;
-    let body: Body = json_body(request).await?;
+    // Nothing is awaited while the parsed body exists: empty records take 20 times their JSON.
     let metadata = api.metadata().await?;
+    let (body, memory) = json_body::<Body>(request).await?;
     let partitions = &metadata
         .topics
         .get(&topic)
@@ -87,7 +84,7 @@ pub async fn produce(
             &request,
         )
         .await;
-    drop((request, permit));
+    drop((request, memory));
     let throttle_ms = response.as_ref().map_or(0, |response| response.throttle_ms);
     if throttle_ms > 0 {
         tokio::time::sleep(Duration::from_millis(throttle_ms as u64)).await;

@@ -19,6 +19,7 @@ use utoipa::ToSchema;
 
 use super::auth::require;
 use super::error::{moved, unavailable};
+use super::memory::reserve_decoding;
 use super::topics::no_topic;
 use super::{Api, Name, name};
 use crate::registry::{Decoded, Framed, Store, decode};
@@ -409,6 +410,8 @@ impl Api {
             Ok(page) => page,
             Err(error) => return Ok(Err(error)),
         };
+        let memory = reserve_decoding(page.batches()).await;
+        let _memory = memory.map_err(ApiError::from)?;
         // Decompression is slow, so it runs on a blocking thread.
         let shown = spawn_blocking(move || LocalPartition::of(partition, &page, max, budget)).await;
         let shown = shown.map_err(|_| internal("The records cannot be encoded."))?;

@@ -97,6 +97,30 @@ fn records_are_returned_as_text_or_base64_within_limits() {
 }
 
 #[test]
+fn a_body_is_reserved_before_it_arrives() {
+    use quorate_server_base::client_memory::{Use, global};
+
+    let server = TestServer::start();
+    server.member.write(&[]);
+    for (path, length, reserved) in [
+        ("/topics/t/records", 1_000_000, 2_000_000),
+        ("/subjects/s/versions", 250_000, 4_000_000),
+    ] {
+        let mut stream = TcpStream::connect(server.address).unwrap();
+        let head = format!(
+            "POST {path} HTTP/1.1\r\nhost: a\r\ncontent-type: application/json\r\n\
+             expect: 100-continue\r\ncontent-length: {length}\r\n\r\n"
+        );
+        stream.write_all(head.as_bytes()).unwrap();
+        let mut status = [0; 12];
+        stream.read_exact(&mut status).unwrap();
+        assert_eq!(&status, b"HTTP/1.1 100");
+        assert!(global().used(Use::Request) >= reserved, "{path}");
+    }
+    server.member.stop();
+}
+
+#[test]
 fn records_are_decoded_with_their_schemas() {
     let server = TestServer::start();
     let avro = r#"{"type": "record", "name": "R", "fields":

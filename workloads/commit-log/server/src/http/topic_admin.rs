@@ -59,7 +59,7 @@ pub async fn create(
     Extension(access): Extension<Access>,
     request: Request,
 ) -> Result<(StatusCode, Json<CreatedTopic>), HttpError> {
-    let body: Body = json_body(request).await?;
+    let (body, _memory) = json_body::<Body>(request).await?;
     let topic = NewTopic {
         name: body.name,
         partitions: body.partitions.map_or(-1, Into::into),
@@ -242,7 +242,7 @@ pub async fn salvage(
         access.topic(Operation::Delete, &topic),
         "No ACL allows Delete on the topic.",
     )?;
-    let body: SalvageBody = json_body(request).await?;
+    let (body, _memory) = json_body::<SalvageBody>(request).await?;
     if !body.accept_data_loss {
         let detail = "It must be true, because every record from the damage on is deleted.";
         return Err(bad_request("acceptDataLoss", detail).into());

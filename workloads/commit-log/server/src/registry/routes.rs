@@ -10,14 +10,14 @@ use quorate_commit_log_core::Access;
 use quorate_commit_log_core::cluster::acls::Operation::{
     self, AlterConfigs, Delete, Describe, Write,
 };
+use quorate_server_base::http::admission::Admitted;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
-use tokio::sync::{OwnedSemaphorePermit, watch};
+use tokio::sync::watch;
 use utoipa::OpenApi;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::body::BodyBudget;
 use super::error::{Code, Error, Result};
 use super::formats::{Encoding, Equality};
 use super::openapi::{
@@ -73,11 +73,8 @@ pub fn routes<S: Clone + Send + Sync + 'static>() -> OpenApiRouter<S> {
 pub fn extensions(
     broker: BrokerHandle,
     skipped: watch::Sender<Option<String>>,
-) -> (Extension<BodyBudget>, Extension<Arc<Store>>) {
-    (
-        Extension(BodyBudget::default()),
-        Extension(Arc::new(Store::new(broker, skipped))),
-    )
+) -> Extension<Arc<Store>> {
+    Extension(Arc::new(Store::new(broker, skipped)))
 }
 
 /// The topic whose ACLs protect a subject.
@@ -103,7 +100,7 @@ struct Call {
     target: Target,
     query: Vec<(String, String)>,
     body: Map<String, Value>,
-    _body_permit: OwnedSemaphorePermit,
+    _memory: Admitted,
 }
 
 impl<S: Send + Sync> FromRequest<S> for Call {
@@ -116,8 +113,8 @@ impl<S: Send + Sync> FromRequest<S> for Call {
             .map_err(|why| Code::BadRequest.with(why))?;
         let Query(query) =
             Query::try_from_uri(&head.uri).map_err(|why| Code::BadRequest.with(why))?;
-        let budget: BodyBudget = head.extensions.remove().expect("`extensions` adds it");
-        let (bytes, permit) = budget.read(content).await?;
+        let request = Request::from_parts(head.clone(), content);
+        let (bytes, memory) = super::body::read(request).await?;
         let mut body = Map::new();
         if !bytes.is_empty() {
             // A web page cannot send these types to another origin.
@@ -143,7 +140,7 @@ impl<S: Send + Sync> FromRequest<S> for Call {
             target,
             query,
             body,
-            _body_permit: permit,
+            _memory: memory,
         })
     }
 }

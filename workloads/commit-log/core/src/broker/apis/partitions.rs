@@ -82,7 +82,10 @@ pub fn elect_leaders(
             }));
         }
     }
-    let then = move |_: &mut Broker, mut outcomes: Outcomes| {
+    let is_unclean = request.kind == ElectLeadersRequest::UNCLEAN;
+    let then = move |broker: &mut Broker, mut outcomes: Outcomes| {
+        let has_elected = (outcomes.as_slice().iter()).any(|it| it.error == ErrorCode::NONE);
+        broker.clients.has_unclean_election |= is_unclean && has_elected;
         let mut known = known.into_iter();
         let topics = topics.into_iter().map(|topic| {
             let partitions = topic.partitions.into_iter().map(|index| {

@@ -458,6 +458,8 @@ fn a_partition_that_lost_its_only_replica_is_offline_until_an_unclean_election()
             lab.request(client, 2, &elect).topics[0].partitions[0].error,
             expected
         );
+        let is_reported = lab.broker.take_unclean_election();
+        assert_eq!(is_reported, expected == ErrorCode::NONE);
     }
     assert_eq!(lab.broker.leaderless(), []);
     let response = lab.request(client, 9, &produce("new", ProducerStamp::NONE));
