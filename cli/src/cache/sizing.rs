@@ -58,7 +58,7 @@ pub(super) async fn check_memory(estimate: u64, spec: &Value, target: &mut Targe
         room.bytes() / MIB
     ));
     // A tier takes the values that do not fit.
-    if !spec["tier"].is_null() {
+    if !spec["tier"]["size"].is_null() {
         return Ok(());
     }
     let error = estimate / ERROR_DIVISOR;

@@ -153,6 +153,11 @@
 - case: a tier that is too small
   spec: { tier: { size: 1Mi }, eviction: S3Fifo }
   error: tier.size must be a quantity of at least 16Mi
+- case: a tier that is off
+  spec: { tier: { enabled: false } }
+- case: a tier without a size
+  spec: { tier: {}, eviction: S3Fifo }
+  error: tier needs either a size
 - case: a tier without eviction
   spec: { tier: { size: 64Mi } }
   error: tier holds evicted values

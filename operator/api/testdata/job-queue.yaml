@@ -61,7 +61,8 @@
   by: Guard
 - { case: a grant that no job can use, spec: { tenants: [{ name: a, secrets: [db] }] }, error: dedicated pool, by: Guard }
 - { case: a path as a grant, spec: { tenants: [{ name: a, namespace: a, volumes: [../b] }] }, error: is not the name of, by: Guard }
-- { case: a file store without a location, spec: { files: {} }, error: needs exactly one of s3 }
+- { case: files on the volumes of the schedulers, spec: { files: {} } }
+- { case: two file stores, spec: { files: { volume: { claimName: f }, gcs: { bucket: b, secretName: s } } }, error: takes only one of s3 }
 - { case: a webhook without a URL, spec: { webhooks: [{ name: a }] }, error: exactly one of url and urlSecret }
 - { case: a webhook in capitals, spec: { webhooks: [{ name: A, urlSecret: a }] }, error: a name must be a DNS label }
 - { case: a webhook twice, spec: { webhooks: [{ name: a, urlSecret: a }, { name: a, urlSecret: b }] }, error: listed twice, by: Guard }

@@ -43,6 +43,11 @@ impl Impact {
         Self::new(field, effect).unless_stated(pointer_of(field))
     }
 
+    /// The impact of replacing or omitting a block. For an omitted one, `new` states the default.
+    pub(crate) fn of_block(field: &str, old: &Value, new: &Value, effect: &str) -> Self {
+        Self::of_defaulted(field, effect).with_values(access::flow(old), access::flow(new))
+    }
+
     /// The impact of a limit that has a default, if the limit is lowered.
     pub(crate) fn of_limit<T: Ord + Display>(
         field: &str,

@@ -115,7 +115,11 @@
 - kind: Cache
   old: { eviction: Lru, tier: { size: 64Mi } }
   new: { eviction: Lru }
-  warns: ["spec.tier: is removed or resized"]
+  warns: ['spec.tier {size: "64Mi"} -> {enabled: false}']
+  refused: 'Add `tier: {size: "64Mi"}` to the spec to keep today''s behaviour, or `tier: {enabled: false}`'
+- { kind: Cache, old: { eviction: Lru, tier: { size: 64Mi } }, new: { eviction: Lru, tier: { enabled: false } }, warns: [spec.tier] }
+- { kind: Cache, old: { eviction: Lru, tier: { size: 64Mi } }, new: { eviction: Lru, tier: { size: 32Mi } }, warns: [spec.tier] }
+- { kind: Cache, old: { tier: { enabled: false } }, new: {} }
 - kind: Cache
   old: { eviction: Lru, tier: { size: 64Mi } }
   new: { eviction: Lru, tier: { size: 64Mi }, image: b }
@@ -224,7 +228,9 @@
 - { kind: JobQueue, old: {}, new: { limits: { maxFinishedJobs: 5, maxJobs: 5 } }, warns: [spec.limits.maxFinishedJobs 10000 -> 5] }
 - { kind: JobQueue, old: { tenants: [{ name: a }] }, new: {}, warns: [spec.tenants], refused: "used again: a" }
 - { kind: JobQueue, old: { tenants: [{ name: a }, { name: b }] }, new: { tenants: [{ name: b }] }, warns: [spec.tenants] }
-- { kind: JobQueue, old: { files: { volume: { claimName: f } } }, new: {}, warns: ["spec.files: the files in claim f/"] }
+- { kind: JobQueue, old: { files: { volume: { claimName: f } } }, new: {}, warns: [spec.files], refused: "or `files: {}` to accept" }
+- { kind: JobQueue, old: { files: { volume: { claimName: f } } }, new: { files: {} }, warns: [spec.files] }
+- { kind: JobQueue, old: { files: {} }, new: {} }
 - kind: JobQueue
   old: { tenants: &two [{ name: a }, { name: b }], workerPools: [{ name: worker, shared: true }] }
   new: { tenants: *two }
@@ -280,3 +286,9 @@
   old: { image: a, security: { clients: [{ namespaceSelector: {} }, { ipBlock: { cidr: 0.0.0.0/0 } }, { ipBlock: { cidr: "::/0" } }] } }
   new: { image: a }
 - { kind: WebApp, old: *closed, new: { image: a, security: { networkPolicy: none } } }
+- kind: WebApp
+  old: &strict { image: a, security: { networkPolicy: strict } }
+  new: { image: a }
+  warns: [spec.security.networkPolicy strict -> ingress]
+  refused: "Add `security: {networkPolicy: strict}`"
+- { kind: WebApp, old: *strict, new: { image: a, security: { networkPolicy: ingress } } }

@@ -12,6 +12,10 @@ const TIER_SIZE: Rule = (
     "isQuantity(self) && quantity(self).compareTo(quantity('16Mi')) >= 0",
     "tier.size must be a quantity of at least 16Mi, such as 10Gi",
 );
+const TIER_HAS_SIZE: Rule = (
+    "self.enabled == has(self.size)",
+    "tier needs either a size or enabled: false",
+);
 /// The key is appended to the URL, so the URL must end in its path.
 const ORIGIN_URL: Rule = (
     "self.matches('^https?://[A-Za-z0-9.-]+(:[0-9]{1,5})?/([A-Za-z0-9._~%:=-]+/)*$')",
@@ -94,11 +98,16 @@ pub enum AppendFsync {
 /// A second tier for strings that are evicted from memory.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[x_kube(validation = TIER_HAS_SIZE)]
 pub struct CacheTier {
+    /// If false, there is no tier. It removes the tier of a running cache, with the values in it.
+    #[serde(default = "default_true")]
+    pub enabled: bool,
     /// The disk space that each member uses. It may be up to 80% of `storage.size`.
     #[schemars(schema_with = "crate::quantity::size_schema")]
     #[x_kube(validation = TIER_SIZE)]
-    pub size: Quantity,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub size: Option<Quantity>,
 }
 
 /// An HTTP service that owns the values of some keys.

@@ -91,8 +91,8 @@ pub const MODE_IMMUTABLE: Rule = (
 /// A standalone member has a volume only for its tier and its persistence. Before 0.7.0, a stored spec without `persistence`
 /// had none, so only the operator can check this rule and the next for such a spec.
 pub const VOLUME_STAYS: Rule = (
-    "self.mode != 'Standalone' || has(self.tier) || !has(self.persistence) || self.persistence.enabled \
-     || !has(oldSelf.tier) && !(has(oldSelf.persistence) && oldSelf.persistence.enabled)",
+    "self.mode != 'Standalone' || has(self.tier) && self.tier.enabled || !has(self.persistence) || self.persistence.enabled \
+     || !(has(oldSelf.tier) && oldSelf.tier.enabled) && !(has(oldSelf.persistence) && oldSelf.persistence.enabled)",
     "tier or persistence must stay in mode Standalone, because the volume cannot be removed: create a new cache",
 );
 /// The files would stay on the volumes, and bring old keys back if persistence returned.
@@ -117,12 +117,12 @@ const RESTORE_NEEDS_PERSISTENCE: Rule = (
 );
 /// Only evicted values reach the tier.
 pub const TIER_NEEDS_EVICTION: Rule = (
-    "!has(self.tier) || self.eviction != 'NoEviction'",
+    "!has(self.tier) || !self.tier.enabled || self.eviction != 'NoEviction'",
     "tier holds evicted values, and by default nothing is evicted: add eviction: S3Fifo or another policy, or remove tier",
 );
 /// A demoted key would still have the shortest TTL, and be evicted next.
 const TIER_EXCLUDES_VOLATILE_TTL: Rule = (
-    "!has(self.tier) || self.eviction != 'VolatileTtl'",
+    "!has(self.tier) || !self.tier.enabled || self.eviction != 'VolatileTtl'",
     "eviction VolatileTtl moves no values to the tier: choose another policy, or remove tier",
 );
 /// The event classes of Redis.
@@ -335,6 +335,12 @@ pub enum Sharding {
 }
 
 impl CacheSpec {
+    /// The size of the second tier, if there is one.
+    #[must_use]
+    pub fn tier_size(&self) -> Option<&Quantity> {
+        self.tier.as_ref()?.size.as_ref()
+    }
+
     /// The number of replicas per shard.
     #[must_use]
     pub fn replicas(&self) -> i32 {
@@ -445,7 +451,7 @@ pub struct CacheLimits {
     pub max_collection_bytes: Option<i64>,
     /// Maximum size of an incomplete command, in bytes. A client that exceeds it is disconnected.
     pub max_request_bytes: i64,
-    /// Maximum size of a client's output buffer, in bytes. A client that exceeds it is disconnected.
+    /// Maximum size of a client's output buffer, in bytes. A client that exceeds it, or a quarter of `memory`, is disconnected.
     pub max_output_bytes: i64,
 }
 

@@ -3,13 +3,12 @@
 use schemars::{JsonSchema, Schema};
 use serde::{Deserialize, Serialize};
 
-use crate::common::location::EXACTLY_ONE_LOCATION;
 use crate::rules::{Rule, attach};
 use crate::{AzureLocation, GcsLocation, S3Location, StoreLocation, VolumeLocation};
 
 const ONE_STORE: Rule = (
-    EXACTLY_ONE_LOCATION,
-    "files needs exactly one of s3, gcs, azure and volume",
+    "(has(self.s3) ? 1 : 0) + (has(self.gcs) ? 1 : 0) + (has(self.azure) ? 1 : 0) + (has(self.volume) ? 1 : 0) <= 1",
+    "files takes only one of s3, gcs, azure and volume",
 );
 
 /// An external file store. Only the schedulers access it.

@@ -101,7 +101,7 @@ custom_resource! {
         /// Prices for the chargeback report. A change restarts no pod.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub pricing: Option<JobQueuePricing>,
-        /// The store for job files and complete logs. Defaults to the schedulers' own volumes.
+        /// The store for job files and complete logs. Defaults to the schedulers' own volumes, as does `files: {}`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub files: Option<JobQueueFiles>,
         /// The volume of each scheduler. Workers have none.

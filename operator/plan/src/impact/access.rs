@@ -45,7 +45,7 @@ fn of_block(field: &str, old: &Value, effect: &str) -> Impact {
     if let Some(fields) = old.as_object_mut() {
         fields.retain(|_, value| *value != false && *value != "Tls");
     }
-    Impact::of_defaulted(field, effect).with_values(flow(&old), "{}")
+    Impact::of_block(field, &old, &json!({}), effect)
 }
 
 fn of_network_policy(old: &Value, new: &Value) -> Vec<Impact> {
@@ -81,12 +81,11 @@ pub(crate) fn of_peers(field: &str, old: &Value, new: &Value, effect: &str) -> O
 fn of_list(field: &str, old: &Value, new: &Value, open: &[Value], effect: &str) -> Option<Impact> {
     let entries = old.as_array()?;
     let was_open = open.iter().all(|it| entries.contains(it));
-    (new.is_null() && !was_open)
-        .then(|| Impact::of_defaulted(field, effect).with_values(flow(old), flow(&json!(open))))
+    (new.is_null() && !was_open).then(|| Impact::of_block(field, old, &json!(open), effect))
 }
 
 /// A value as one line of YAML.
-fn flow(value: &Value) -> String {
+pub(super) fn flow(value: &Value) -> String {
     let join = |parts: Vec<String>| parts.join(", ");
     match value {
         Value::Object(fields) => {

@@ -1,6 +1,7 @@
 //! The edits of a Cache that delete keys, or make it refuse writes.
 
 use quorate_api::{Acknowledge, CacheMode, CacheSpec, Eviction, quantity};
+use serde_json::json;
 
 use crate::Impact;
 use crate::impact::restarts_members;
@@ -62,17 +63,20 @@ fn of_acknowledge(old: &CacheSpec, new: &CacheSpec) -> Option<Impact> {
 
 /// Only a standalone member with persistence keeps its tier, and only at the same size.
 fn of_tier(old: &CacheSpec, new: &CacheSpec) -> Option<Impact> {
-    let size = |spec: &CacheSpec| spec.tier.as_ref().map(|it| quantity::whole(&it.size));
+    let size = |spec: &CacheSpec| spec.tier_size().map(quantity::whole);
     let survives_restart =
         |it: &CacheSpec| it.mode == CacheMode::Standalone && it.persistence().is_some();
-    let effect = if size(new) != Some(size(old)?) {
-        "is removed or resized, so the values in it are dropped"
-    } else if restarts_members(old, new) && !(survives_restart(old) && survives_restart(new)) {
-        "loses its values when a member restarts for this edit"
-    } else {
-        return None;
-    };
-    Some(Impact::new("spec.tier", effect))
+    if size(new) != Some(size(old)?) {
+        let [old, new] = [old, new].map(|it| match it.tier_size() {
+            Some(size) => json!({ "size": size }),
+            None => json!({ "enabled": false }),
+        });
+        let effect = "the values in the tier are dropped";
+        return Some(Impact::of_block("spec.tier", &old, &new, effect));
+    }
+    let is_lost = restarts_members(old, new) && !(survives_restart(old) && survives_restart(new));
+    let effect = "loses its values when a member restarts for this edit";
+    is_lost.then(|| Impact::new("spec.tier", effect))
 }
 
 fn of_persistence(old: &CacheSpec, new: &CacheSpec) -> Option<Impact> {
@@ -84,7 +88,7 @@ fn of_persistence(old: &CacheSpec, new: &CacheSpec) -> Option<Impact> {
         (None, Some(_)) => return Some(of_new_persistence(old, has_no_copy)),
         (None, None) => {
             // A standalone member's keys are staged while it gets its first volume.
-            let is_staged = old.tier.is_none() && new.tier.is_some();
+            let is_staged = old.tier_size().is_none() && new.tier_size().is_some();
             let restarts_empty = has_no_copy || new.mode == CacheMode::Standalone && !is_staged;
             if !restarts_empty || !restarts_members(old, new) {
                 return None;
@@ -99,7 +103,7 @@ fn of_persistence(old: &CacheSpec, new: &CacheSpec) -> Option<Impact> {
 fn of_new_persistence(old: &CacheSpec, has_no_copy: bool) -> Impact {
     let effect = if has_no_copy {
         "the members must restart for that, which loses their keys unless an earlier edit adds replicas"
-    } else if old.tier.is_some() {
+    } else if old.tier_size().is_some() {
         "the members must restart for that, which drops the values in the tier"
     } else {
         "a log limits the writes of one request to a sixteenth of memory, and its buffers take up to 31Mi from the keys"

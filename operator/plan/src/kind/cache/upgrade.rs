@@ -1,7 +1,7 @@
 //! What a Cache keeps from the spec that its members run, which release 0.6.0 may have recorded.
 
 use quorate_api::cache::{PERSISTENCE_STAYS, VOLUME_STAYS};
-use quorate_api::{Cache, CacheMode, CacheSpec};
+use quorate_api::{Acknowledge, Cache, CacheMode, CacheSpec, Eviction};
 use serde_json::{Value, json};
 
 use crate::common::check::ValidationErrors;
@@ -9,6 +9,16 @@ use crate::maintenance::last_applied;
 
 /// See [`crate::StatefulKind::convert_recorded_spec`].
 pub(super) fn convert_recorded_spec(spec: &mut Value) {
+    // Only a record that was rebuilt from a manifest lacks these.
+    if spec["eviction"].is_null() {
+        spec["eviction"] = json!(Eviction::S3Fifo);
+    }
+    if spec["replicas"].is_null() {
+        spec["replicas"] = json!(1);
+    }
+    if spec["replication"]["acknowledge"].is_null() {
+        spec["replication"]["acknowledge"] = json!(Acknowledge::Primary);
+    }
     if spec["persistence"].is_null() {
         spec["persistence"] = json!({ "enabled": false });
     } else if spec["mode"] == "Standalone" && spec["persistence"]["appendFsync"].is_null() {
@@ -21,7 +31,7 @@ pub(super) fn check_persistence_stays(resource: &Cache, errors: &mut ValidationE
     let spec = &resource.spec;
     let (_, message) = match spec.mode {
         _ if spec.persistence().is_some() => return,
-        CacheMode::Standalone if spec.tier.is_some() => return,
+        CacheMode::Standalone if spec.tier_size().is_some() => return,
         CacheMode::Standalone => VOLUME_STAYS,
         CacheMode::Replicated | CacheMode::Cluster => PERSISTENCE_STAYS,
     };

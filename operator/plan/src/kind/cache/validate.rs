@@ -90,9 +90,8 @@ pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>>
         ..spec.common()
     };
     let tier_bytes = spec
-        .tier
-        .as_ref()
-        .map(|tier| quantity::whole(&tier.size).unwrap_or(0));
+        .tier_size()
+        .map(|size| quantity::whole(size).unwrap_or(0));
     let persistence = spec.persistence();
     let storage = storage(resource, memory, tier_bytes, &mut errors);
     upgrade::check_persistence_stays(resource, &mut errors);
@@ -107,7 +106,7 @@ pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>>
             );
         }
     }
-    let storage = (spec.mode.has_controller() || spec.tier.is_some() || persistence.is_some())
+    let storage = (spec.mode.has_controller() || tier_bytes.is_some() || persistence.is_some())
         .then_some(&storage);
     let mut common = CommonSpec::checked(NAMES, resource, raw, storage, env, &mut errors);
     let status = resource.status.as_ref().and_then(|it| it.backup.as_ref());

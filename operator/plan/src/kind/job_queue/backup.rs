@@ -29,7 +29,7 @@ pub(super) fn data_settings(spec: &JobQueueSpec) -> DataSettings {
         limit("limits.maxLogBytes", limits.max_log_bytes),
         limit("limits.maxFileBytes", limits.max_file_bytes),
     ]);
-    if spec.files.is_none() {
+    if file_location(spec).is_none() {
         // A full volume evicts files.
         settings.extend([size("storage.size", &spec.storage.size)]);
     }

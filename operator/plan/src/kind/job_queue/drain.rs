@@ -18,6 +18,9 @@ use crate::WaitLimit;
 use crate::pool::{IGNORE_BLOCKERS, Independent, MemberSet, Reason, Step, View, rollout};
 use crate::{Action, Group};
 
+/// For how long the leader is told of an OOM kill. It needs that once, before the lease expires.
+const OOM_REPORT_PERIOD: Duration = Duration::from_secs(20);
+
 /// The drain logic of one reconcile.
 pub(super) struct Drain<'s, 'a> {
     schedulers: &'s Group<'a>,
@@ -179,14 +182,20 @@ impl<'s, 'a> Drain<'s, 'a> {
                     .iter()
                     .map(|drain| drain.worker.clone())
                     .collect(),
+                ..WorkerRollout::default()
             });
+        let oom_killed = self.workers(was_oom_killed);
+        let request = WorkerRollout {
+            oom_killed: oom_killed.filter(|it| self.jobs_on(it).is_some()).collect(),
+            ..wanted.clone()
+        };
         let is_stopping_jobs = self
             .workers(|pool, ordinal| pool.member(ordinal).is_terminating())
             .any(|worker| wanted.draining.contains(&worker) && self.jobs_on(&worker).is_some());
         // The leader drops a drain that is not repeated. So a rollout that is stuck for another
         // reason returns the worker to service.
-        if wanted != *applied || self.waits_for_jobs() || is_stopping_jobs {
-            step.actions.extend(self.request(&wanted));
+        if request != *applied || self.waits_for_jobs() || is_stopping_jobs {
+            step.actions.extend(self.request(&request));
         }
         if wanted != *applied && self.requested.borrow().is_none() {
             let message = match record {
@@ -257,6 +266,20 @@ impl<'s, 'a> Drain<'s, 'a> {
     fn now(&self) -> Timestamp {
         self.schedulers.view().now
     }
+}
+
+fn was_oom_killed(pool: &View<'_>, ordinal: i32) -> bool {
+    let status = pool.member(ordinal).pod.and_then(|pod| pod.status.as_ref());
+    let containers = status.and_then(|status| status.container_statuses.as_ref());
+    let mut ends = containers.into_iter().flatten().filter_map(|container| {
+        let mut states = [&container.state, &container.last_state].into_iter();
+        states.find_map(|state| state.as_ref()?.terminated.as_ref())
+    });
+    ends.any(|end| {
+        let is_recent = |at: &Time| pool.now < at.0 + OOM_REPORT_PERIOD;
+        end.reason.as_deref() == Some("OOMKilled")
+            && end.finished_at.as_ref().is_some_and(is_recent)
+    })
 }
 
 fn will_restart(pool: &View<'_>, ordinal: i32) -> bool {

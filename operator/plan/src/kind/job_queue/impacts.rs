@@ -1,6 +1,7 @@
 //! The edits of a JobQueue that delete history or files.
 
 use quorate_api::JobQueueSpec;
+use serde_json::json;
 
 use super::backup::file_location;
 use super::isolation;
@@ -49,7 +50,13 @@ pub(super) fn of(old: &JobQueueSpec, new: &JobQueueSpec) -> Vec<Impact> {
         && file_location(new).as_ref() != Some(&location)
     {
         let effect = format!("the files in {location} are lost unless you copy them first");
-        found.push(Impact::new("spec.files", effect));
+        let after = new.files.as_ref().map_or(json!({}), |it| json!(it));
+        found.push(Impact::of_block(
+            "spec.files",
+            &json!(old.files),
+            &after,
+            &effect,
+        ));
     }
     found
 }

@@ -1,6 +1,6 @@
 //! Keeps tenants on separate worker pools, unless a pool says that they share it.
 
-use quorate_api::job_queue::{MAX_POOL_NAME_LENGTH, MAX_POOLS};
+use quorate_api::job_queue::{DEFAULT_POOL, MAX_POOL_NAME_LENGTH, MAX_POOLS};
 use quorate_api::{JobQueue, JobQueueSpec};
 use serde_json::Value;
 
@@ -61,6 +61,10 @@ fn check_default_pools(resource: &JobQueue, errors: &mut ValidationErrors) {
 pub(super) fn convert_recorded_spec(spec: &mut Value) {
     if spec["tenants"].as_array().is_none_or(|it| it.len() < 2) {
         return;
+    }
+    // Only a record that was rebuilt from a manifest lacks the list.
+    if spec["workerPools"].is_null() {
+        spec["workerPools"] = serde_json::json!([{ "name": DEFAULT_POOL }]);
     }
     let pools = spec.get_mut("workerPools").and_then(Value::as_array_mut);
     for pool in pools.into_iter().flatten() {

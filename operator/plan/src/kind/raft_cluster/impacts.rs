@@ -6,7 +6,7 @@ use quorate_api::RaftClusterSpec;
 use crate::Impact;
 
 pub(super) fn of(old: &RaftClusterSpec, new: &RaftClusterSpec) -> Vec<Impact> {
-    // It cannot need consent: omitting `etcd` is the only way to turn that API off.
+    // It needs no consent: the keys stay, and the etcd users still guard `/kv`.
     let etcd = (old.etcd.is_some() && new.etcd.is_none())
         .then(|| Impact::new("spec.etcd", "is removed, so etcd clients cannot connect"));
     let [old, new] = [old, new].map(|it| it.history.clone().unwrap_or_default());

@@ -33,10 +33,13 @@ use crate::slo::Slo;
 use crate::{
     AnyDesired, AnyKind, AnyStatus, Applied, Decision, DependencyReader, Env, Invalid, KindNames,
     KindStatus, Names, Object, Objects, Observed, Prepared, Refusal, Rejected, SecretChanges,
-    Stage, TokenSecret, history, impact, maintenance,
+    Stage, TokenSecret, defaults, history, impact, maintenance,
 };
 use plan::Plan;
 use validate::{NAMES, ValidWebApp};
+
+/// The field whose default the operator applies, so that it can tell whether it is stated.
+const ISOLATION: &str = "spec.security.networkPolicy";
 
 /// The kind.
 #[derive(Clone, Copy, Debug)]
@@ -59,18 +62,31 @@ impl AnyKind for WebApps {
         if new["networkPolicy"] == "none" {
             return Vec::new();
         }
-        Vec::from_iter(impact::access::of_peers(
+        let clients = impact::access::of_peers(
             "spec.security.clients",
             &old["clients"],
             &new["clients"],
             "any client could reach the application",
-        ))
+        );
+        let opens_egress = old["networkPolicy"] == "strict" && new["networkPolicy"].is_null();
+        let egress = opens_egress.then(|| {
+            crate::Impact::of_defaulted(ISOLATION, "the pods could reach any address")
+                .with_values("strict", "ingress")
+        });
+        clients.into_iter().chain(egress).collect()
     }
 
     fn crd(&self) -> CustomResourceDefinition {
-        static CRD: LazyLock<CustomResourceDefinition> =
-            LazyLock::new(|| with_default_status(WebApp::crd()));
+        static CRD: LazyLock<CustomResourceDefinition> = LazyLock::new(|| {
+            with_default_status(defaults::without_defaults(WebApp::crd(), &[ISOLATION]))
+        });
         CRD.clone()
+    }
+
+    fn fill_defaults(&self, resource: &mut Value) {
+        if let Ok(parsed) = WebApp::deserialize(&*resource) {
+            defaults::fill(resource, &json!({ "spec": parsed.spec }), &[ISOLATION]);
+        }
     }
 
     fn kind_names(&self) -> KindNames {
