@@ -9,6 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use quorate_api::{ConditionType, Status, condition, remove_condition, set_condition};
 use serde_json::Value;
 
+use crate::lost_status::{DEFAULTS, is_marked};
 use crate::pool::{Pool, ReasonMessage};
 use crate::{Event, Invalid, Object, Objects, Observed, Prepared, Reason, TEMPLATE_DIGEST, impact};
 
@@ -106,6 +107,9 @@ pub(crate) fn with_live_templates(
             let digest = digest.and_then(|it| it.get(TEMPLATE_DIGEST)).cloned();
             let annotations = set.metadata.annotations.get_or_insert_default();
             annotations.insert(TEMPLATE_DIGEST.into(), digest.unwrap_or_default());
+            if !is_marked(&live.metadata) {
+                annotations.remove(DEFAULTS.0);
+            }
         }
     }
     objects

@@ -40,6 +40,7 @@ use crate::history;
 use crate::hold::{self, Hold};
 use crate::impact::{self, Impact};
 use crate::kstatus::with_default_status;
+use crate::lost_status;
 use crate::maintenance::{self, Maintenance};
 use crate::overlap::{self, OverlapStep, Rotation};
 use crate::pool::data_reset::{self, ResetDetector};
@@ -851,6 +852,7 @@ where
 
     fn migrate(&self, resource: &mut Value, objects: StoredObjects<'_>) {
         restore_adoption(resource, objects.stateful_sets, objects.claims);
+        lost_status::restore_record(resource, &Vec::from_iter(objects.stateful_sets.values()));
         overlap::mount::migrate(resource, objects.stateful_sets.values());
         tls_transition::restore(resource, objects.stateful_sets);
         recorded_spec::migrate(self, resource);
@@ -860,7 +862,13 @@ where
     fn validate(&self, resource: &Value, env: &Env) -> Result<Box<dyn AnyDesired>, Rejected> {
         let parsed: K::Resource = serde_path_to_error::deserialize(resource)
             .map_err(|error| Rejected::Schema(error.to_string()))?;
-        let desired = Desired::<K>::of(parsed, env).map_err(Rejected::Invalid)?;
+        let mut desired = Desired::<K>::of(parsed, env).map_err(Rejected::Invalid)?;
+        if desired.pools[0].adopts_claims && resource["status"]["stable"].is_null() {
+            let missing = lost_status::missing_consents(self, resource);
+            for pool in &mut desired.pools {
+                pool.missing_for_old_claims = missing.iter().map(ToString::to_string).collect();
+            }
+        }
         let spec = || serde_json::json!(desired.resource.spec()).to_string();
         let is_edited = maintenance::applied_spec(resource).is_some_and(|it| it != spec());
         if !is_edited {
@@ -1091,6 +1099,11 @@ impl<K: StatefulKind> AnyDesired for Desired<K> {
         let stored = KindStatus::common(&mut stored);
         wait::enforce_deadline(&mut decision, &stored.conditions, observed, now);
         self.report_warnings(&mut decision.status, &stored.conditions, observed, now);
+        // No member has run the spec, so nothing in it binds the edit that allows an adoption.
+        let mut refusals = decision.refusals.iter();
+        let awaits_adoption =
+            observed.pods.is_empty() && refusals.any(|it| it.refusal == Refusal::ForeignClaim);
+        let is_applied = is_applied && !awaits_adoption;
         let status = KindStatus::common(&mut decision.status);
         match &self.hold {
             Some(hold) => decision.events.extend(hold.report(status, stored, now)),

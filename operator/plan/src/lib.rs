@@ -20,6 +20,7 @@ mod hold;
 mod impact;
 mod kind;
 mod kstatus;
+mod lost_status;
 mod maintenance;
 mod node;
 mod object;

@@ -13,6 +13,7 @@ use crate::GROUP_MARK;
 use crate::common::claim_owner::{
     ADOPT_CLAIMS, ADOPTED_BY, CLUSTER_ID, PEER_ADDRESS, adopted_cluster_id, annotation, owner_of,
 };
+use crate::lost_status::is_marked;
 
 /// Annotates the claims that the resource may adopt. No object is applied in that reconcile: it would carry the wrong cluster ID.
 pub(super) fn adopt(view: &View<'_>) -> Option<Step> {
@@ -105,6 +106,13 @@ fn adoptable_cluster<'a>(view: &View<'a>) -> Result<&'a str, String> {
         ));
     }
     members.try_for_each(|member| check_peer_address(view, member))?;
+    let missing = &view.pool.missing_for_old_claims;
+    if !missing.is_empty() && !leftover_claims(view).any(|claim| is_marked(&claim.metadata)) {
+        return Err(format!(
+            "its members ran with the defaults of a release before 0.7.0, and {}",
+            missing.join("; ")
+        ));
+    }
     Ok(cluster_id)
 }
 
@@ -120,7 +128,8 @@ fn check_peer_address(view: &View<'_>, member: &Member<'_>) -> Result<(), String
     let address = view.pool.peer_address(view.env, &pod);
     match (address, recorded(PEER_ADDRESS)) {
         (None, _) if recorded(GROUP_MARK).is_some() => Err(format!(
-            "{pod} was one of several members, and this resource has a single one. Set the earlier size"
+            "{pod} was one of several members, and this resource has a single one. Set the earlier size: {} claims are left",
+            leftover_claims(view).count()
         )),
         (Some(address), Some(earlier)) if address != earlier => Err(format!(
             "the members know {pod} as {earlier}, not as {address}. Restore it under the earlier namespace and cluster domain"

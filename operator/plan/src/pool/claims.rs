@@ -11,6 +11,7 @@ use super::step::{Reason, Step};
 use super::view::View;
 use crate::common::claim_owner::{CLUSTER_ID, annotation};
 use crate::common::inherited;
+use crate::lost_status::{DEFAULTS, is_marked};
 use crate::planted::planted;
 use crate::{Action, MetadataPatch, Platform};
 
@@ -39,6 +40,9 @@ pub fn patch_claim(
     if let Some(id) = view.pool.owner.adopted_cluster_id() {
         let entry = annotations.entry(CLUSTER_ID.to_owned());
         entry.or_insert_with(|| id.to_owned());
+    }
+    if !view.pool.is_held || is_marked(&claim.metadata) {
+        annotations.insert(DEFAULTS.0.into(), DEFAULTS.1.into());
     }
     let owned = storage.retention.when_deleted == RetentionPolicy::Delete;
     if !owned && view.env.platform != Platform::Local {

@@ -54,8 +54,8 @@ pub fn may_create_pods(view: &View<'_>, replicas: i32) -> Result<(), RefusalMess
     if leftover(replicas).next().is_none() {
         return Ok(());
     }
-    // Also list the claims of later pods, so that the user learns of all at once.
-    let claims: Vec<_> = leftover(replicas.max(view.wanted())).collect();
+    // Those beyond the spec's size hold the earlier data too, so the user must learn of them.
+    let claims: Vec<_> = leftover(i32::MAX).collect();
     refuse(
         Refusal::ForeignClaim,
         adoption::refusal_message(view, &claims),

@@ -289,6 +289,8 @@ pub struct Pool {
     pub(crate) rollout_plan: Option<RolloutPlan>,
     /// Whether the resource is [held](crate::hold), so that the live pod template stays.
     pub(crate) is_held: bool,
+    /// What the manifest must state before it adopts [unmarked claims](crate::lost_status).
+    pub(crate) missing_for_old_claims: Vec<String>,
 }
 
 impl Deref for Pool {
@@ -326,6 +328,7 @@ impl Pool {
             survivor: None,
             rollout_plan: None,
             is_held: false,
+            missing_for_old_claims: Vec::new(),
         }
     }
 

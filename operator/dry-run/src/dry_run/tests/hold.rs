@@ -106,6 +106,60 @@ fn every_kind_keeps_its_pods_until_a_line_of_the_message_is_added() {
     }
 }
 
+/// Removes the mark that release 0.6.0 did not write.
+fn unmark<'a>(
+    objects: impl Iterator<Item = &'a mut k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta>,
+) {
+    for annotations in objects.filter_map(|it| it.annotations.as_mut()) {
+        annotations.remove("quorate.dev/defaults");
+    }
+}
+
+#[test]
+fn every_kind_is_held_beside_its_old_pods_although_its_status_was_lost() {
+    for &kind in quorate_plan::stateful_kinds() {
+        let (with_status, mut before) = released(kind);
+        let (expected, _) = reconciled(kind, with_status, before.clone());
+        let sets = before.observed.stateful_sets.values_mut();
+        unmark(sets.map(|it| &mut it.metadata));
+        let mut manifest = resource(kind, &sizes(kind), 1);
+        // A reconcile has recorded this while the StatefulSets still had no owner.
+        let mut recorded = manifest["spec"].clone();
+        recorded["tls"] = json!({ "clients": "Tls" });
+        manifest["status"] = json!({ "appliedSpec": recorded.to_string() });
+
+        let (held, state) = reconciled(kind, manifest, before.clone());
+        assert_eq!(pod_uids(&state), pod_uids(&before), "{kind:?}");
+        assert_eq!(templates(&state), templates(&before), "{kind:?}");
+        assert_eq!(held["status"]["stable"]["image"], "released", "{kind:?}");
+        let [found, expected] = [&held, &expected].map(|it| &condition(it, "Stalled")["message"]);
+        assert_eq!(found, expected, "{kind:?}");
+
+        let mut lost_again = held.clone();
+        lost_again["status"] = json!({});
+        let (held, _) = reconciled(kind, lost_again, state);
+        assert_eq!(
+            &condition(&held, "Stalled")["message"],
+            expected,
+            "{kind:?}"
+        );
+    }
+}
+
+#[test]
+fn a_resource_of_this_release_is_not_held_when_it_loses_its_status() {
+    for &kind in quorate_plan::stateful_kinds() {
+        let (_, before) = running(kind, &sizes(kind));
+        let (found, state) = reconciled(kind, resource(kind, &sizes(kind), 1), before.clone());
+        assert_eq!(
+            condition(&found, "Ready")["reason"],
+            "AsSpecified",
+            "{kind:?}"
+        );
+        assert_eq!(pod_uids(&state), pod_uids(&before), "{kind:?}");
+    }
+}
+
 #[test]
 fn a_held_resource_replaces_a_member_that_lost_its_volume() {
     let kind = all().find(|it| it.names().kind == "RaftCluster").unwrap();

@@ -20,6 +20,7 @@ use crate::common::names::{CLIENT, PEERS};
 use crate::common::overrides::MEMBER;
 use crate::common::owner::{CONFIG_HASH, IMAGE, OWNER_UID, matching};
 use crate::common::{inherited, pods, storage};
+use crate::lost_status::DEFAULTS;
 use crate::pool::{Audience, Pool, VOLUME};
 use crate::{Env, Platform, PoolStage, Template, overlap, tls_transition};
 
@@ -50,6 +51,7 @@ pub(crate) fn stateful_set(pool: &Pool, stage: &PoolStage, env: &Env) -> Statefu
         &mut metadata,
         pool.tls_state.annotations().unwrap_or_default(),
     );
+    inherited::annotate(&mut metadata, [(DEFAULTS.0.into(), DEFAULTS.1.into())]);
     StatefulSet {
         metadata,
         spec: Some(StatefulSetSpec {

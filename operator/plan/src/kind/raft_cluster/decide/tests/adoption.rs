@@ -125,3 +125,36 @@ fn claims_that_are_deleted_with_their_resource_are_not_adopted() {
     }
     assert_eq!(again.step(), "replicas 0 partition 0");
 }
+
+#[test]
+fn claims_of_an_earlier_release_are_adopted_only_once_the_changed_defaults_are_stated() {
+    let mut again = recreate(&Scenario::formed(3), "resource-2");
+    let spec = again.resource["spec"].as_object_mut().unwrap();
+    spec.retain(|name, _| name != "auth" && name != "tls");
+    let adopts = |it: &Scenario| it.refusals().is_empty() && !it.decide().actions.is_empty();
+    assert!(adopts(&again));
+
+    for claim in again.observed.claims.values_mut() {
+        let annotations = claim.metadata.annotations.as_mut().unwrap();
+        annotations.remove(crate::lost_status::DEFAULTS.0).unwrap();
+    }
+    assert_eq!(again.step(), "replicas 0 partition 0");
+    let message = again.message("Degraded");
+    assert!(
+        message.contains("Add `auth: {anonymous: true}`") && message.contains("`tls: {}`"),
+        "{message}"
+    );
+    again.resource["spec"]["auth"] = json!({});
+    assert!(!adopts(&again));
+    again.resource["spec"]["tls"] = json!({ "clients": "Plaintext" });
+    assert!(adopts(&again));
+}
+
+#[test]
+fn the_refusal_names_the_claims_beyond_the_size_too() {
+    let mut again = recreate(&Scenario::formed(3), "resource-2");
+    again.resource["metadata"]["annotations"] = json!({});
+    again.resource["spec"]["members"] = json!(1);
+    let message = again.message("Degraded");
+    assert!(message.contains("demo-rcl-2"), "{message}");
+}

@@ -220,7 +220,7 @@ impl Scenario {
         let claim = json!({ "metadata": {
             "name": name, "uid": format!("claim-{ordinal}"),
             "labels": { "quorate.dev/owner-uid": owner },
-            "annotations": std::collections::BTreeMap::from(crate::pool::claims::PRUNE_PROTECTION),
+            "annotations": crate::pool::claims::PRUNE_PROTECTION.into_iter().chain([crate::lost_status::DEFAULTS]).collect::<std::collections::BTreeMap<_, _>>(),
         } });
         let claim = serde_json::from_value(claim).unwrap();
         self.observed.claims.insert(name, claim);
