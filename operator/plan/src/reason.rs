@@ -64,6 +64,7 @@ reasons! {
     pub(crate) CHECKPOINT_FAILED = wire::stream_processor::CHECKPOINT_FAILED,
     pub(crate) CLAIM_DELETED = "ClaimDeleted",
     pub(crate) CLAIM_UNBOUND = "ClaimUnbound",
+    pub(crate) CLIENTS_DENIED = wire::rate_limiter::CLIENTS_DENIED,
     pub(crate) CONNECTOR_FAILED = wire::stream_processor::CONNECTOR_FAILED,
     pub CONSENT_REQUIRED = "ConsentRequired",
     pub(crate) CORRUPTION_REPAIRED = "CorruptionRepaired",

@@ -5,11 +5,12 @@ use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 use quorate_testkit::rate_limiter::{envoy, envoy_tools};
+use quorate_testkit::{Credentials, Up, condition};
 use rustix::process::Signal;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::{DEADLINE, remaining, sh};
-use crate::test_lock::lock_machine;
+use super::{DEADLINE, KIND, remaining, sh, write_manifest};
+use crate::test_lock::{lock_machine, quorate};
 
 const CONFIGURATION: &str = include_str!("testdata/envoy.yaml");
 const SHOP: &str = "http://127.78.4.1:10000/shop.txt";
@@ -64,8 +65,10 @@ fn get(url: &str, user: &str) -> Result<(String, Vec<(String, String)>)> {
     Ok((status, headers.collect()))
 }
 
-/// Starts Envoy with the configuration in the RateLimiter's page. Only its three addresses are changed.
-fn start(folder: &Path, limiter: &str) -> Result<(String, [Running; 2])> {
+/// Starts Envoy with the configuration in the RateLimiter's page. Only its addresses and the CA's path are changed.
+fn start(folder: &Path, up: &Up, password: &str) -> Result<(String, [Running; 2])> {
+    let limiter = format!("address: {}", up.members()?[0].address);
+    let ca = up.credentials(KIND, "demo")?.ca_file.context("no CA")?;
     let page = std::fs::read_to_string("../docs/kinds/rate-limiter/compatibility.md")?;
     let mut blocks = page.split("```yaml\n");
     let block = blocks.find(|block| block.starts_with("# envoy.yaml\n"));
@@ -74,15 +77,29 @@ fn start(folder: &Path, limiter: &str) -> Result<(String, [Running; 2])> {
     for (documented, local) in [
         ("0.0.0.0", "127.78.4.1"),
         ("shop.default.svc", "127.78.4.1"),
-        ("demo-rlm-client.default.svc", limiter),
+        ("address: demo-rlm-client.default.svc", &limiter),
+        ("/etc/limiter/ca.crt", &ca.to_string_lossy()),
     ] {
         ensure!(configuration.contains(documented), "no {documented}");
         configuration = configuration.replace(documented, local);
     }
-    start_with(folder, &configuration)
+    start_with(folder, &configuration, password)
 }
 
-fn start_with(folder: &Path, configuration: &str) -> Result<(String, [Running; 2])> {
+/// Starts a RateLimiter with its generated password and TLS. Returns that password too.
+fn start_secure(folder: &Path, spec: &Value) -> Result<(Up, String)> {
+    let file = write_manifest(folder, spec)?;
+    let up = Up::start_secure(&quorate(), &folder.join("state"), &["-f", &file])?;
+    up.wait_ready(KIND, "demo", DEADLINE)?;
+    let password = up.credentials(KIND, "demo")?.password;
+    Ok((up, password.context("no password")?))
+}
+
+fn start_with(
+    folder: &Path,
+    configuration: &str,
+    password: &str,
+) -> Result<(String, [Running; 2])> {
     let tools = envoy_tools()?;
     let file = folder.join("envoy.yaml");
     std::fs::write(&file, configuration)?;
@@ -92,7 +109,7 @@ fn start_with(folder: &Path, configuration: &str) -> Result<(String, [Running; 2
     upstream.arg("--directory").arg(folder);
     let mut proxy = envoy()?;
     proxy.args(["--disable-hot-restart", "--concurrency", "1", "-c"]);
-    proxy.arg(file);
+    proxy.arg(file).env("QUORATE_PASSWORD", password);
     let upstream = Running::start(&mut upstream)?;
     Ok((tools, [upstream, Running::start(&mut proxy)?]))
 }
@@ -105,9 +122,8 @@ fn envoy_enforces_the_rules() -> Result<()> {
     let rule =
         json!({ "name": "user", "domain": "shop", "by": ["user"], "limit": 3, "unit": "Hour" });
     let spec = json!({ "responseHeaders": true, "rules": [rule] });
-    let mut up = super::start(folder.path(), &spec)?;
-    let member = up.members()?.remove(0);
-    let (tools, _running) = start(folder.path(), &member.address.to_string())?;
+    let (mut up, password) = start_secure(folder.path(), &spec)?;
+    let (tools, _running) = start(folder.path(), &up, &password)?;
     // A request without a user is not checked.
     up.wait("Envoy proxies to the upstream", DEADLINE, || {
         Ok(sh(&format!("curl -sS {SHOP}"))? == "open\n")
@@ -143,9 +159,49 @@ fn envoy_enforces_the_rules() -> Result<()> {
         let parsed = python(&tools, PARSE, header(name)?)?;
         ensure!(parsed == expected, "{name}: {parsed}");
     }
+
+    // Only the administrator may see who was limited.
+    let (url, token) = (
+        &up.endpoints(KIND, "demo")?[0],
+        up.secret("demo-rlm-admin-token")?,
+    );
+    let limited_keys = |secret: &str| {
+        let credentials = Credentials {
+            password: Some(secret.to_owned()),
+            ..up.credentials(KIND, "demo")?
+        };
+        let options = credentials.curl_options();
+        sh(&format!("curl -sS {options} {url}/api/v1/limited-keys"))
+    };
+    let (refused, listed) = (limited_keys(&password)?, limited_keys(&token["token"])?);
+    ensure!(
+        refused.contains("401") && !refused.contains("\"ann\""),
+        "{refused}"
+    );
+    ensure!(listed.contains("\"ann\""), "{listed}");
     let ended = up.stop(Signal::TERM, DEADLINE)?;
     ensure!(ended.success(), "{ended}");
     Ok(())
+}
+
+#[test]
+#[ignore = "refusals are reported after 15 seconds: make soak PART=processes/rate-limiter"]
+fn an_envoy_with_a_wrong_password_is_reported_until_it_stops() -> Result<()> {
+    quorate_requirements::require!(PIP);
+    let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
+    let (up, _) = start_secure(folder.path(), &json!({}))?;
+    let running = start(folder.path(), &up, "outdated")?;
+    let is_reported = || -> Result<bool> {
+        let resource = up.get(KIND, "demo")?;
+        Ok(condition(&resource, "Degraded").is_some_and(|it| it.1 == "ClientsDenied"))
+    };
+    up.wait("the refusals are reported", DEADLINE, || {
+        get_as_user("ann")?;
+        is_reported()
+    })?;
+    up.wait_ready(KIND, "demo", DEADLINE)?;
+    drop(running);
+    up.wait("the report ends", DEADLINE, || Ok(!is_reported()?))
 }
 
 #[test]
@@ -164,7 +220,7 @@ fn token_budgets_shared_counters_subnets_and_odd_headers_are_limited() -> Result
     let up = super::start(folder.path(), &spec)?;
     let member = up.members()?.remove(0).address;
     let configuration = CONFIGURATION.replace("LIMITER", &member.to_string());
-    let _running = start_with(folder.path(), &configuration)?;
+    let _running = start_with(folder.path(), &configuration, "")?;
     up.wait("Envoy serves the upstream", DEADLINE, || {
         Ok(sh(&format!("curl -sS {SHOP}"))? == "open\n")
     })?;

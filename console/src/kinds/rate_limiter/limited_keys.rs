@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use anyhow::Result;
 use maud::{Html, html};
+use quorate_kind_clients::rate_limiter::admin_token;
 use serde::Deserialize;
 
 use crate::kinds::shared::data::preview;
@@ -26,8 +27,11 @@ struct LimitedKey {
 }
 
 pub(super) async fn render(page: &Page) -> Result<Html> {
+    let token = page.cached("rate-limiter/admin-token", admin_token(page.access()));
+    let token = token.await?;
     let replies = Replies::<LimitedKeys>::read(page, async |member| {
         page.http("client")
+            .bearer(&token)
             .member(member)
             .json("/api/v1/limited-keys")
             .await

@@ -24,6 +24,9 @@ pub const MAX_COUNTERS: Limit = Limit {
     unit: Unit::Count,
 };
 
+/// The memory that each of [`MAX_COUNTERS`] may take.
+pub const BYTES_PER_COUNTER: u64 = 80;
+
 /// The open client connections, of each protocol.
 pub const MAX_CONNECTIONS: Limit = Limit {
     field: "limits.maxConnections",

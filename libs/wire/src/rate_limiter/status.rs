@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 /// The [`crate::MemberProblem::code`] of a member that keeps its previous rules because the new ones are invalid.
 pub const BAD_RULES: &str = "BadRules";
 
+/// The [`crate::MemberProblem::code`] of a member that keeps refusing clients for their password or for lack of TLS.
+pub const CLIENTS_DENIED: &str = "ClientsDenied";
+
 /// A member's rule, counter and decision statistics.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
@@ -25,6 +28,9 @@ pub struct RateLimiterMemberStatus {
     /// The tenant overrides. Absent until the member has read some from the Raft group.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub overrides: Option<OverridesStatus>,
+    /// Outside a cluster: changes when the member starts without the counters that it had stored.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub data_id: Option<String>,
 }
 
 /// How many overrides a status lists.

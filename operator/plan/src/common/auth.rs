@@ -2,7 +2,7 @@
 
 use quorate_api::Auth;
 
-use crate::pool::{Program, Secret};
+use crate::pool::{Program, Secret, TokenSecret};
 
 /// Where its Secret is mounted.
 pub(crate) const FOLDER: &str = "/etc/quorate-auth";
@@ -20,6 +20,9 @@ pub(crate) const PASSWORD_VOLUME: &str = "quorate-auth";
 pub(crate) const ACL_VOLUME: &str = "quorate-acl";
 pub(crate) const USERS_VOLUME: &str = "quorate-users";
 pub(crate) const CLIENT_CA_VOLUME: &str = "quorate-client-ca";
+
+/// The volume of [`with_admin_token`].
+pub(crate) const ADMIN_TOKEN_VOLUME: &str = "quorate-admin";
 
 /// The Secret that the operator generates. `base` is the resource's name with its kind's tag.
 pub(crate) fn generated_secret(base: &str) -> String {
@@ -43,6 +46,19 @@ pub(crate) fn with_password(mut program: Program, secret: Option<&String>) -> Pr
             path: FOLDER,
         });
     }
+    program
+}
+
+/// Mounts a generated token, for routes that clients must not reach.
+pub(crate) fn with_admin_token(mut program: Program, base: &str) -> Program {
+    const PATH: &str = "/etc/quorate-admin";
+    let file = format!("{PATH}/{}", TokenSecret::KEY);
+    program.environment.push(("QUORATE_ADMIN_TOKEN_FILE", file));
+    program.secrets.push(Secret {
+        volume: ADMIN_TOKEN_VOLUME,
+        name: format!("{base}-admin-token"),
+        path: PATH,
+    });
     program
 }
 

@@ -81,6 +81,15 @@ impl Checkpoint {
         self.disk.sync_dir(Path::new(""))
     }
 
+    /// Identifies the counters whose keys are hashed with this secret, without revealing it.
+    #[must_use]
+    pub fn data_id((first, second): (u64, u64)) -> String {
+        format!(
+            "{:016x}",
+            SipHasher13::new_with_keys(first, second).finish()
+        )
+    }
+
     /// Atomically replaces the second file, in which a standalone member keeps what its counters' keys derive from. Blocks.
     ///
     /// # Errors

@@ -6,7 +6,7 @@ use axum::body::Body;
 use bytes::Bytes;
 use http::HeaderMap;
 use quorate_grpc::unary::BODY_TIMEOUT;
-use quorate_server_base::http::admission::{Admission, ConnectionUsage};
+use quorate_server_base::http::admission::{Admission, Admitted, ConnectionUsage};
 use quorate_server_base::http::body::{self, object};
 use quorate_server_base::http::problem::ApiError;
 use serde::de::DeserializeOwned;
@@ -33,7 +33,7 @@ impl Api {
         headers: &HeaderMap,
         body: Body,
     ) -> Result<T, ApiError> {
-        object(&self.bytes(usage, headers, body).await?)
+        object(&self.bytes(usage, headers, body).await?.0)
     }
 
     /// Like `read`, but no body stands for an empty object.
@@ -43,18 +43,22 @@ impl Api {
         headers: &HeaderMap,
         body: Body,
     ) -> Result<T, ApiError> {
-        let bytes = self.bytes(usage, headers, body).await?;
+        let (bytes, _admitted) = self.bytes(usage, headers, body).await?;
         object(if bytes.is_empty() { b"{}" } else { &bytes })
     }
 
-    async fn bytes(
+    /// Reads a body, which stays reserved until its admission is dropped.
+    pub async fn bytes(
         &self,
         usage: &ConnectionUsage,
         headers: &HeaderMap,
         body: Body,
-    ) -> Result<Bytes, ApiError> {
+    ) -> Result<(Bytes, Admitted), ApiError> {
         let (limit, name) = (self.max_request_bytes, "max-request-bytes");
-        let _admitted = self.admission.admit(usage, headers, limit, "body", name)?;
-        body::read(body, BODY_TIMEOUT, limit, name).await
+        let admitted = self
+            .admission
+            .admit(usage, headers, limit, "body", name)
+            .await?;
+        Ok((body::read(body, BODY_TIMEOUT, limit, name).await?, admitted))
     }
 }

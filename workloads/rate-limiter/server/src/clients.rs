@@ -7,20 +7,44 @@ use quorate_grpc::tools::HealthReporter;
 use quorate_grpc::unary::Unary;
 use quorate_member_runtime::{ClientListener, Member, Protocol, password_check};
 use quorate_server_base::auth::Authenticator;
+use quorate_server_base::client_memory::Limits;
 use quorate_server_base::fd_limit::FdLimit;
 use quorate_server_base::http::admission::Admission;
 use quorate_server_base::http_listeners::ADMIN_MAX_FDS;
+use quorate_wire::rate_limiter::BYTES_PER_COUNTER;
 use tokio::task::JoinHandle;
 
 use crate::admission::ext_proc;
 use crate::api::Api;
 use crate::envoy::Envoy;
 use crate::grpc;
+use crate::limited_keys;
 use crate::limiter::Limiter;
 use crate::peers::CLUSTER_FDS;
 use crate::policy;
 use crate::redis::Redis;
 use crate::settings::{MemberSettings, Mode};
+
+/// The memory of the program itself, which has no caches.
+const PROGRAM_BYTES: u64 = 32 << 20;
+/// The least memory for clients, so that a member with a very small request still serves.
+const MIN_CLIENT_BYTES: u64 = 32 << 20;
+
+/// Divides the memory that the counters leave. Requests and replies are small, so connections get most of it.
+pub fn memory_limits(settings: &MemberSettings) -> Limits {
+    let taken = PROGRAM_BYTES + BYTES_PER_COUNTER * settings.max_counters as u64;
+    let left = settings
+        .common
+        .memory_budget()
+        .bytes()
+        .saturating_sub(taken);
+    let sixteenth = usize::try_from(left.max(MIN_CLIENT_BYTES) / 16).unwrap_or(usize::MAX / 16);
+    Limits {
+        connections: 14 * sixteenth,
+        requests: sixteenth,
+        replies: sixteenth,
+    }
+}
 
 /// The client listeners before they open.
 pub struct ClientListeners {
@@ -29,6 +53,8 @@ pub struct ClientListeners {
     authenticator: Option<Authenticator>,
     /// Checks the password of the policy API.
     administrator: Option<Authenticator>,
+    /// Checks the token for the limited keys.
+    admin_token: Option<Authenticator>,
     /// The limit per listener.
     max_connections: usize,
 }
@@ -45,6 +71,7 @@ impl ClientListeners {
             health: HealthReporter::new(),
             authenticator: member.client_password(settings.password_file.as_deref())?,
             administrator: Authenticator::password(settings.policy_password_file.as_deref())?,
+            admin_token: Authenticator::password(settings.admin_token_file.as_deref())?,
             max_connections: FdLimit::raise().max_clients(reserved, wanted)?.div_ceil(2),
         })
     }
@@ -59,10 +86,11 @@ impl ClientListeners {
         let listener = member.bind_public("redis", settings.redis_port).await?;
         let routes = routes(settings, &limiter);
         let client = member.bind_public("client", settings.client_port).await?;
-        // The policy API checks its own password.
+        // These check their own credentials.
+        let keys = limited_keys::http::routes(Arc::clone(&limiter), self.admin_token);
         let policy = policy::http::routes(limiter.policy_api().zip(self.administrator));
         member.serve_clients(ClientListener {
-            public_routes: Some(grpc::tool_routes(&self.health)?.merge(policy)),
+            public_routes: Some(grpc::tool_routes(&self.health)?.merge(policy).merge(keys)),
             ..ClientListener::new(
                 client,
                 self.max_connections,

@@ -7,10 +7,12 @@ use axum::Router;
 use axum::body::Body;
 use axum::extract::State;
 use axum::response::Response;
+use prost::Message;
 use quorate_grpc::tools::{self, HealthReporter};
-use quorate_grpc::unary::{ReadError, Unary, reply};
+use quorate_grpc::unary::{ReadError, Unary, prefixed, reply_body};
 use quorate_server_base::http::admission::{Admission, ConnectionUsage};
 use quorate_server_base::http::route_table::RouteTable;
+use tonic::Status;
 
 use crate::batch;
 use crate::envoy::{self, Envoy};
@@ -58,7 +60,7 @@ async fn should_rate_limit(
         Envoy::check(&request)?;
         Ok(envoy.should_rate_limit(&request).await)
     };
-    reply(handling.await)
+    reply(unary, &usage, handling.await)
 }
 
 async fn should_rate_limit_batch(
@@ -67,7 +69,22 @@ async fn should_rate_limit_batch(
     body: Body,
 ) -> Response {
     let (envoy, unary) = &*shared;
-    reply(async { batch::handle(envoy, unary.read(&usage, body).await?).await }.await)
+    let handling = async {
+        let (message, _admitted) = unary.read_admitted(&usage, body).await?;
+        let batch =
+            Message::decode(message).map_err(|error| Status::internal(error.to_string()))?;
+        batch::handle(envoy, batch).await
+    };
+    reply(unary, &usage, handling.await)
+}
+
+/// A response that counts against the memory for replies until the client has read it.
+fn reply(unary: &Unary, usage: &ConnectionUsage, result: Result<impl Message, Status>) -> Response {
+    let body = result.and_then(|message| {
+        let body = unary.admission.response_body(usage, prefixed(&message));
+        body.map_err(|refusal| Status::resource_exhausted(refusal.problem.detail))
+    });
+    body.map_or_else(Status::into_http, reply_body)
 }
 
 /// The health and reflection routes.

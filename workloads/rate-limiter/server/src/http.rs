@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use ::http::header::CONTENT_TYPE;
 use ::http::{HeaderMap, HeaderValue, StatusCode, Uri};
 use axum::body::Body;
 use axum::extract::State;
@@ -12,9 +13,8 @@ use axum::{Json, Router};
 use futures::future::join_all;
 use quorate_rate_limiter_core::{Action, DecisionMode, Descriptor, OnPartition, Sharing, Source};
 use quorate_server_base::http::admission::ConnectionUsage;
-use quorate_server_base::http::body::Object;
+use quorate_server_base::http::body::{Object, object};
 use quorate_server_base::http::openapi::{self, Security};
-use quorate_server_base::http::parameters::Parameters;
 use quorate_server_base::http::problem::{ApiError, bad_request, method_not_allowed, no_such_path};
 use quorate_server_base::http::route_table::RouteTable;
 use serde::{Deserialize, Serialize};
@@ -24,7 +24,6 @@ use utoipa_axum::routes;
 
 use crate::api::Api;
 use crate::headers::{Headers, LEGACY_HEADERS, POLICY, RATE_LIMIT, legacy_values};
-use crate::limited_keys::LimitedKeyList;
 use crate::limiter::MAX_CONCURRENT_CHECKS;
 use crate::verdict::{RuleResult, Verdict};
 
@@ -122,11 +121,11 @@ pub fn table() -> RouteTable<Arc<Api>> {
         .routes(routes!(check))
         .routes(routes!(batch))
         .routes(routes!(explain))
-        .routes(routes!(list_limited_keys))
         .merge(crate::admission::http::table());
-    // The policy routes are served apart, because they take another password.
-    api.get_openapi_mut()
-        .merge(crate::policy::http::table().into_openapi());
+    // These routes are served apart, because they take other credentials.
+    let document = api.get_openapi_mut();
+    document.merge(crate::policy::http::table().into_openapi());
+    document.merge(crate::limited_keys::http::table().into_openapi());
     openapi::publish("RateLimiter", Security::OptionalBearer, api)
 }
 
@@ -257,8 +256,9 @@ async fn batch(
     headers: HeaderMap,
     usage: ConnectionUsage,
     body: Body,
-) -> Result<Json<BatchResponse>, ApiError> {
-    let request: BatchRequest = api.read(&usage, &headers, body).await?;
+) -> Result<Response, ApiError> {
+    let (bytes, _admitted) = api.bytes(&usage, &headers, body).await?;
+    let request: BatchRequest = object(&bytes)?;
     let mut results = Vec::with_capacity(request.checks.len());
     // Run concurrently, so that the timeouts for an unreachable owner do not add up.
     for checks in request.checks.chunks(MAX_CONCURRENT_CHECKS) {
@@ -267,7 +267,9 @@ async fn batch(
             .map(|it| api.evaluate(&it.0, DecisionMode::Decide));
         results.extend(join_all(verdicts).await.iter().map(check_response));
     }
-    Ok(Json(BatchResponse { results }))
+    let json = serde_json::to_vec(&BatchResponse { results }).expect("the results are JSON");
+    let body = api.admission.response_body(&usage, json.into())?;
+    Ok(([(CONTENT_TYPE, "application/json")], body).into_response())
 }
 
 /// Shows how a check would be decided, and consumes nothing.
@@ -293,19 +295,6 @@ async fn explain(
             .map(|(rule_response, result)| api.explained(rule_response, &result))
             .collect(),
     }))
-}
-
-/// Lists the counters that recently refused the most requests on this member.
-#[utoipa::path(
-    get, path = "/api/v1/limited-keys",
-    responses((status = 200, description = "The keys", body = LimitedKeyList)),
-)]
-async fn list_limited_keys(
-    State(api): State<Arc<Api>>,
-    uri: Uri,
-) -> Result<Json<LimitedKeyList>, ApiError> {
-    Parameters::of(&uri, &[])?;
-    Ok(Json(api.limiter.limited_keys.list(Instant::now())))
 }
 
 fn check_response(verdict: &Verdict) -> CheckResponse {

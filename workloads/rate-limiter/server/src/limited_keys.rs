@@ -1,6 +1,8 @@
 //! The counters that refused the most requests on this member, found with Space-Saving (Metwally et
 //! al., ICDT 2005). Allowed requests do not reach this module.
 
+pub mod http;
+
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};

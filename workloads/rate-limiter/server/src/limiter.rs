@@ -139,6 +139,7 @@ impl Limiter {
             allowed: self.allowed.load(Ordering::Relaxed),
             refused: self.refused.load(Ordering::Relaxed),
             overrides: snapshot.overrides.status(),
+            data_id: None,
         }
     }
 

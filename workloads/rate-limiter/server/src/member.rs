@@ -10,6 +10,7 @@ use quorate_member_runtime::Member;
 use quorate_member_runtime::metadata::MetadataGroup;
 use quorate_member_runtime::volume::DEFAULT_RESERVE_BYTES;
 use quorate_rate_limiter_core::{Checkpoint, ring};
+use quorate_server_base::client_memory;
 use quorate_server_base::required_task::required;
 use quorate_server_base::watched_file::WatchedFile;
 use quorate_store::RealFs;
@@ -18,11 +19,11 @@ use tokio::task::spawn_blocking;
 
 use crate::admission::{AdmissionMetrics, Services};
 use crate::checkpointer::{self, Checkpointer};
-use crate::clients::ClientListeners;
+use crate::clients::{ClientListeners, memory_limits};
 use crate::counter_store::CounterStore;
 use crate::key_inputs::KeyInputs;
 use crate::limiter::{self, Limiter};
-use crate::metrics::Metrics;
+use crate::metrics::{Metrics, free_bytes_gauge, report_free_space};
 use crate::rule_store::{self, RuleStore};
 use crate::settings::{MemberSettings, Mode};
 use crate::status::StatusReporter;
@@ -32,8 +33,16 @@ use crate::{KIND, grpc, peers};
 pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     let member = Member::start(KIND, &settings.common)?;
     let (stop, is_standalone) = (&member.stop, settings.mode == Mode::Standalone);
-    if let Some(dir) = settings.data_dir.as_ref().filter(|_| !is_standalone) {
-        member.open_volume(dir, DEFAULT_RESERVE_BYTES).await?;
+    client_memory::configure(memory_limits(&settings));
+    match &settings.data_dir {
+        // Without a Raft log, a full volume only stops the checkpoints, so it needs no reserve.
+        Some(dir) if is_standalone => {
+            let free_space = member.open_volume(dir, 0).await?.free_space();
+            let gauge = free_bytes_gauge(&member.registry)?;
+            tokio::spawn(report_free_space(free_space, gauge));
+        }
+        Some(dir) => drop(member.open_volume(dir, DEFAULT_RESERVE_BYTES).await?),
+        None => {}
     }
     let clients = ClientListeners::new(&member, &settings)?;
     let rules = rule_store::open(settings.rules_file.as_deref())?;
@@ -57,6 +66,7 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
             (Arc::new(rules), None)
         }
     };
+    let data_id = (checkpointer.is_some()).then(|| Checkpoint::data_id(rules.key_inputs().secret));
     if let Some(file) = settings.rules_file.clone().map(WatchedFile::new) {
         tokio::spawn(required(
             "rules reload",
@@ -87,7 +97,12 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
         "counter expiry",
         limiter::tick(Arc::clone(&limiter), heartbeat),
     ));
-    let status = StatusReporter::new(&member, Arc::clone(&limiter), peers.zip(group.as_ref()));
+    let status = StatusReporter::new(
+        &member,
+        Arc::clone(&limiter),
+        data_id,
+        peers.zip(group.as_ref()),
+    );
     let (status, grpc) = (Arc::new(status), clients.health.clone());
     tokio::spawn(quorate_grpc::tools::report_health(
         grpc,
@@ -136,6 +151,8 @@ async fn restore(
         (rules, Arc::new(checkpointer))
     })
     .await?;
+    // A crash before the first checkpoint would otherwise look like a lost volume.
+    checkpointer.save().await;
     let run = checkpointer::run(Arc::clone(&checkpointer));
     tokio::spawn(required("checkpoints", run));
     Ok((rules, checkpointer))

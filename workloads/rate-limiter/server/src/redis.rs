@@ -5,7 +5,7 @@ pub mod commands;
 
 use std::sync::Arc;
 
-use quorate_member_runtime::resp::{ReplyBudget, RespListener};
+use quorate_member_runtime::resp::RespListener;
 use quorate_resp::{Limits, PasswordCheck};
 use quorate_server_base::tls::Tls;
 use tokio::net::TcpListener;
@@ -45,7 +45,6 @@ impl Redis {
                 bulk: self.max_request_bytes,
                 request: self.max_request_bytes,
             },
-            replies: ReplyBudget::default(),
         };
         let session = || Session::new(&self.limiter, self.password.clone());
         listener.serve(stop, session).await;

@@ -37,6 +37,9 @@ pub struct MemberSettings {
     /// File with the administrator's password, which turns on the policy API; reloaded when it changes
     #[arg(long)]
     pub policy_password_file: Option<PathBuf>,
+    /// File with the token that lists the limited keys; reloaded when it changes
+    #[arg(long)]
+    pub admin_token_file: Option<PathBuf>,
 
     /// Whether the member enforces limits alone or as part of a cluster
     #[arg(long, value_enum, default_value_t = Mode::Standalone)]

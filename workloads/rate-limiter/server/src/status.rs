@@ -9,18 +9,26 @@ use quorate_multi_raft::GroupStatusSource;
 use quorate_rate_limiter_core::ring::Machine;
 use quorate_server_base::health::StatusSource;
 use quorate_server_base::member_info::MemberInfo;
-use quorate_wire::rate_limiter::BAD_RULES;
+use quorate_server_base::refusals;
+use quorate_wire::rate_limiter::{BAD_RULES, CLIENTS_DENIED, RateLimiterMemberStatus};
 use quorate_wire::{MemberProblem, MemberState, MemberStatus, SummaryPair};
 use tokio_util::sync::CancellationToken;
 
 use crate::limiter::Limiter;
 use crate::peers::{Peers, is_voter};
 
+/// Envoy and many other clients allow a request when their call fails, and report nothing.
+const DENIED_CLIENTS: &str = "clients keep calling without the right password or without TLS, so their \
+    requests may not be limited at all. Give them the password and the CA of the binding; for Envoy, \
+    run `quorate envoy` again";
+
 /// The member as the health listener sees it.
 pub struct StatusReporter {
     info: MemberInfo,
     /// Random at each start, since a restart loses the counters in memory.
     incarnation: String,
+    /// Set on a standalone member with a volume.
+    data_id: Option<String>,
     limiter: Arc<Limiter>,
     cluster: Option<ClusterStatus>,
     is_open: AtomicBool,
@@ -42,6 +50,7 @@ impl StatusReporter {
     pub fn new(
         member: &Member,
         limiter: Arc<Limiter>,
+        data_id: Option<String>,
         cluster: Option<(&Arc<Peers>, &MetadataGroup<Machine>)>,
     ) -> Self {
         let cluster = cluster.map(|(peers, group)| ClusterStatus {
@@ -52,6 +61,7 @@ impl StatusReporter {
         Self {
             info: member.info.clone(),
             incarnation: format!("{:016x}", fastrand::u64(1..)),
+            data_id,
             limiter,
             cluster,
             is_open: AtomicBool::new(false),
@@ -70,7 +80,10 @@ impl StatusSource for StatusReporter {
         // The operator needs to know whether the Raft group can count on this member; the kubelet, whether it can serve.
         let is_counted_on = self.cluster.iter().all(|it| it.group_readiness().is_ok());
         let ready = is_counted_on && self.readiness().is_ok();
-        let own = self.limiter.status();
+        let own = RateLimiterMemberStatus {
+            data_id: self.data_id.clone(),
+            ..self.limiter.status()
+        };
         let mut status = match &self.cluster {
             Some(cluster) => cluster.group.status(),
             None => self.info.status(self.incarnation.clone(), ready),
@@ -79,7 +92,11 @@ impl StatusSource for StatusReporter {
             code: BAD_RULES.to_owned(),
             message,
         });
-        status.problems.extend(problem);
+        let denied = refusals::denials_last().then(|| MemberProblem {
+            code: CLIENTS_DENIED.to_owned(),
+            message: DENIED_CLIENTS.to_owned(),
+        });
+        status.problems.extend(problem.into_iter().chain(denied));
         let handover = self
             .cluster
             .as_ref()

@@ -31,6 +31,7 @@ const CODES: &[&str] = &[
     wire::commit_log::SCHEMAS_SKIPPED,
     wire::kv_store::RANGES_UNAVAILABLE,
     wire::rate_limiter::BAD_RULES,
+    wire::rate_limiter::CLIENTS_DENIED,
     wire::stream_processor::ALL_INPUT_LATE,
     wire::stream_processor::BAD_RECORD,
     wire::stream_processor::CHECKPOINT_FAILED,

@@ -38,7 +38,7 @@ pub struct ValidRateLimiter {
 pub(super) static RULES: Rules<RateLimiter> = Rules::new(&[]);
 
 /// The size of a counter, including its index entry.
-const BYTES_PER_COUNTER: u128 = 80;
+const BYTES_PER_COUNTER: u128 = wire::BYTES_PER_COUNTER as u128;
 /// Explains [`required_memory`] in an error message.
 const MEMORY_BREAKDOWN: &str = "80 bytes for each of limits.maxCounters, and 128Mi";
 

@@ -152,6 +152,9 @@ impl ProcessStream {
                 lease: None,
             })
         };
+        // A queued request keeps none of its headers.
+        let removal = headers.without(DEGRADE_HEADER);
+        drop(headers);
         let decision = tokio::select! {
             biased;
             decision = decision => decision,
@@ -167,9 +170,7 @@ impl ProcessStream {
         let degrade = permit
             .is_degraded
             .then(|| HeaderMutation::set(&[(DEGRADE_HEADER, "true")]));
-        Ok(Some(Reply::RequestHeaders(
-            degrade.or_else(|| headers.without(DEGRADE_HEADER)).into(),
-        )))
+        Ok(Some(Reply::RequestHeaders(degrade.or(removal).into())))
     }
 }
 

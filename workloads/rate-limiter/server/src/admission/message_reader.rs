@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use bytes::{Buf, Bytes, BytesMut};
-use http::HeaderMap;
 use http_body_util::BodyExt;
 use quorate_grpc::unary::{BODY_TIMEOUT, Unary};
 use quorate_server_base::http::admission::{Admitted, ConnectionUsage};
@@ -43,8 +42,12 @@ impl MessageReader {
     /// with no contents. An error would let the request bypass admission.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Status> {
         loop {
-            if let Some(message) = self.take()? {
+            if let Some(message) = self.take().await? {
                 self.partial = None;
+                if self.buffer.is_empty() {
+                    // A stream that holds a permit must not keep the buffer of its largest message.
+                    self.buffer = BytesMut::new();
+                }
                 return Ok(Some(message));
             }
             let frame = match &self.partial {
@@ -60,7 +63,7 @@ impl MessageReader {
         }
     }
 
-    fn take(&mut self) -> Result<Option<Bytes>, Status> {
+    async fn take(&mut self) -> Result<Option<Bytes>, Status> {
         let skipped = self.skip.min(self.buffer.len());
         self.buffer.advance(skipped);
         self.skip -= skipped;
@@ -85,13 +88,7 @@ impl MessageReader {
             return Ok(Some(self.buffer.split_to(length).freeze()));
         }
         if self.partial.is_none() {
-            let admitted = self.limits.admission.admit(
-                &self.usage,
-                &HeaderMap::new(),
-                length,
-                "body",
-                "max-request-bytes",
-            );
+            let admitted = self.limits.admission.admit_bytes(&self.usage, length).await;
             let admitted = admitted.map_err(|it| Status::resource_exhausted(it.problem.detail))?;
             self.partial = Some((admitted, Instant::now() + BODY_TIMEOUT));
         }
