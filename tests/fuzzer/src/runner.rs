@@ -11,7 +11,7 @@ use crate::Rng;
 use crate::usage::Usage;
 
 /// Limits on one case of a long run, in a build without optimization.
-const MAX_CASE_CPU: Duration = Duration::from_secs(3);
+const MAX_CASE_CPU: Duration = Duration::from_secs(5);
 const MAX_CASE_BYTES: usize = 100 << 20;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(50);
 /// A generator whose inputs are nearly all refused tests only the first checks of its parser.

@@ -169,10 +169,16 @@ fn check_names(file: &FileDescriptorProto) -> Result<()> {
 fn check_map_entries(file: &FileDescriptor) -> Result<()> {
     let messages = file.parent_pool().all_messages();
     for entry in messages.filter(MessageDescriptor::is_map_entry) {
+        let name = entry.full_name();
+        let [key, _] = key_and_value(&entry).with_context(|| {
+            format!("the map entry {name} must have exactly a key with the number 1 and a value with the number 2, and neither may be repeated")
+        })?;
         ensure!(
-            key_and_value(&entry).is_some(),
-            "the map entry {} must have exactly a key with the number 1 and a value with the number 2, and neither may be repeated",
-            entry.full_name()
+            !matches!(
+                key.kind(),
+                Kind::Float | Kind::Double | Kind::Bytes | Kind::Enum(_) | Kind::Message(_)
+            ),
+            "the key of the map entry {name} must be an integer, a bool or a string"
         );
     }
     Ok(())

@@ -272,6 +272,7 @@ fn a_malformed_map_entry_is_invalid_and_a_stored_one_can_be_compared() {
     for fields in [
         "",
         "string key = 1; int32 count = 3;",
+        "Order key = 1; string value = 2;",
         "string key = 1; repeated TagsEntry value = 2;",
     ] {
         let faulty = written_out(fields);

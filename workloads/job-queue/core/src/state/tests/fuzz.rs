@@ -23,7 +23,7 @@ fn fuzz_workflows() {
     quorate_fuzzer::run("workflows", 500, generate, |yaml| {
         request(yaml).is_some_and(|request| {
             let mut fixture = Fixture::with(json!({}));
-            let response = fixture.call(request);
+            let response = fixture.state.handle(&tenant("a"), request);
             fixture.wait(60_000);
             accepted(response).is_some()
         })
