@@ -61,12 +61,14 @@ pub enum Rejection {
     Failed(String),
     /// The row lacks a value that the database did not log, so no edit of the script can repair it.
     Incomplete(String),
+    /// An aggregate exceeds its type. The row is the node's result, with a null for that aggregate.
+    Overflow(String),
 }
 
 /// A row that an operator did not process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rejected {
-    /// The index of the node's input whose columns the row has.
+    /// The index of the node's input whose columns the row has, except for an overflow.
     pub input: usize,
     /// The values.
     pub row: Row,

@@ -38,6 +38,8 @@ const CHANGES_ADVICE: &str = "correct spec.sql. This is a change of a row, so sk
                               would leave the results wrong";
 const INCOMPLETE_ROW_ADVICE: &str = "to get past this event, set spec.deadLetter. Its row is then missing from the \
                                      results until that snapshot arrives";
+const OVERFLOW_ADVICE: &str = "cast its argument to a wider type in spec.sql and set spec.reset, or set \
+                               spec.deadLetter to leave such results out";
 const LOST_CHANGES_ADVICE: &str = "the results lack these changes. Write the whole table to a new topic, and read that \
                                    with spec.reset into a new sink topic";
 const TRUNCATE_ADVICE: &str = "skipping it would leave the deleted rows in the results. Write the whole table to a \
@@ -75,6 +77,7 @@ struct NodeEntry {
     id: String,
     /// The columns of each input.
     inputs: Vec<Vec<Field>>,
+    columns: Vec<Field>,
     /// Whether it reads changes of rows, so that skipping one leaves an outdated row in the results.
     reads_changes: bool,
     /// The encoder and the target of a Kafka sink.
@@ -96,6 +99,7 @@ impl Connectors {
             let mut entry = NodeEntry {
                 id: node.id.clone(),
                 inputs: inputs.collect(),
+                columns: node.columns.clone(),
                 reads_changes: node.inputs.is_empty() && node.updating
                     || node.inputs.iter().any(|it| plan.nodes[it.node].updating),
                 sink: None,
@@ -358,14 +362,21 @@ impl Connectors {
     ) {
         let error = match reason {
             Rejection::Late => None,
-            Rejection::Failed(error) | Rejection::Incomplete(error) => Some(error.as_str()),
+            Rejection::Failed(error)
+            | Rejection::Incomplete(error)
+            | Rejection::Overflow(error) => Some(error.as_str()),
         };
         let NodeEntry {
             id,
             inputs,
+            columns,
             reads_changes,
             ..
         } = &self.nodes[node];
+        let columns = match reason {
+            Rejection::Overflow(_) => columns,
+            _ => &inputs[input],
+        };
         match error {
             Some(_) => self.counters.undecodable_records += 1,
             None => self.counters.late_records += 1,
@@ -375,20 +386,15 @@ impl Connectors {
             .filter(|_| self.keeps_late_rows && error.is_none());
         if let Some(target) = self.dead_letter_target.or(late_target) {
             self.counters.skipped_rows += u64::from(error.is_some());
-            self.write_dead_letter(
-                target,
-                &dead_letter::of_row(id, error, &inputs[input], row),
-                now,
-            );
+            self.write_dead_letter(target, &dead_letter::of_row(id, error, columns, row), now);
         } else if let Some(error) = error.map(shorten)
             && self.halt.as_ref().is_none_or(Halt::allows_checkpoints)
         {
-            let advice = if matches!(reason, Rejection::Incomplete(_)) {
-                INCOMPLETE_ROW_ADVICE
-            } else if *reads_changes {
-                CHANGES_ADVICE
-            } else {
-                "correct spec.sql, or set spec.deadLetter to skip such rows"
+            let advice = match reason {
+                Rejection::Incomplete(_) => INCOMPLETE_ROW_ADVICE,
+                Rejection::Overflow(_) => OVERFLOW_ADVICE,
+                _ if *reads_changes => CHANGES_ADVICE,
+                _ => "correct spec.sql, or set spec.deadLetter to skip such rows",
             };
             self.halt = Some(Halt::Failed(format!(
                 "{id} cannot process a row: {error}; {advice}"

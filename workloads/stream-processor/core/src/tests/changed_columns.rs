@@ -27,12 +27,24 @@ fn start() -> TestCluster {
     test
 }
 
-/// Appends an update whose schema has the fields of `after`.
-fn update(test: &mut TestCluster, partition: i32, after: &Value) {
+/// The ways in which Kafka Connect's JSON converter writes an update with this row.
+const ENCODINGS: [fn(&Value) -> String; 2] = [with_schema, without_schema];
+
+fn with_schema(after: &Value) -> String {
     let names = after.as_object().unwrap().keys();
     let fields = Value::from_iter(names.map(|name| json!({ "field": name, "type": "int32" })));
     let schema = json!({ "type": "struct", "fields": [{ "field": "after", "type": "struct", "fields": fields }] });
-    let event = format!(r#"{{"schema":{schema},"payload":{{"op":"u","after":{after}}}}}"#);
+    format!(
+        r#"{{"schema":{schema},"payload":{}}}"#,
+        without_schema(after)
+    )
+}
+
+fn without_schema(after: &Value) -> String {
+    json!({ "op": "u", "after": after }).to_string()
+}
+
+fn append(test: &mut TestCluster, partition: i32, event: &str) {
     test.kafka
         .append("t", partition, None, Some(event.as_bytes()), 0);
 }
@@ -45,36 +57,42 @@ fn fees(test: &mut TestCluster) -> Value {
 
 #[test]
 fn a_renamed_column_pauses_the_job_despite_a_restart_and_dead_letters() {
-    let mut test = start();
-    update(&mut test, 0, &json!({ "id": 1, "fee": 10 }));
-    update(&mut test, 0, &json!({ "id": 2, "fee": 5 }));
-    assert_eq!(fees(&mut test), 15);
-    (0..2).for_each(|member| test.restart(member));
+    for encode in ENCODINGS {
+        let mut test = start();
+        append(&mut test, 0, &encode(&json!({ "id": 1, "fee": 10 })));
+        append(&mut test, 0, &encode(&json!({ "id": 2, "fee": 5 })));
+        assert_eq!(fees(&mut test), 15);
+        (0..2).for_each(|member| test.restart(member));
 
-    update(&mut test, 0, &json!({ "id": 1, "fee_eur": 10 }));
-    test.run_until(|it| it.cluster.status().phase == JobPhase::Paused);
-    let message = &test.cluster.status().problems[0].message;
-    assert!(
-        message.contains("offset 2 is missing a column") && message.contains("`fee`"),
-        "{message}"
-    );
-    assert_eq!(fees(&mut test), 15);
+        append(&mut test, 0, &encode(&json!({ "id": 1, "fee_eur": 10 })));
+        test.run_until(|it| it.cluster.status().phase == JobPhase::Paused);
+        let message = &test.cluster.status().problems[0].message;
+        assert!(
+            message.contains("offset 2 is missing a column") && message.contains("`fee`"),
+            "{message}"
+        );
+        assert_eq!(fees(&mut test), 15);
 
-    let ignoring = format!("{FORMAT}, 'debezium-json.ignore-dropped-columns' = 'true'");
-    test.edit(|job| job.sql = job.sql.replace(FORMAT, &ignoring));
-    test.run_until(|it| it.cluster.status().phase == JobPhase::Running);
-    assert_eq!(fees(&mut test), 5);
+        let ignoring = format!("{FORMAT}, 'debezium-json.ignore-dropped-columns' = 'true'");
+        test.edit(|job| job.sql = job.sql.replace(FORMAT, &ignoring));
+        test.run_until(|it| it.cluster.status().phase == JobPhase::Running);
+        assert_eq!(fees(&mut test), 5);
+    }
 }
 
 #[test]
 fn a_column_may_be_added_and_an_unused_one_dropped() {
-    let mut test = start();
-    update(&mut test, 0, &json!({ "id": 1, "note": 0 }));
-    update(&mut test, 0, &json!({ "id": 1, "fee": 10 }));
-    assert_eq!(fees(&mut test), 10);
-    // Another partition may still be at the older schema.
-    update(&mut test, 1, &json!({ "id": 2, "note": 0 }));
-    update(&mut test, 1, &json!({ "id": 2, "fee": 5 }));
-    assert_eq!(fees(&mut test), 15);
-    assert_eq!(test.cluster.status().problems, []);
+    for encode in ENCODINGS {
+        let mut test = start();
+        append(&mut test, 0, &encode(&json!({ "id": 1, "note": 0 })));
+        append(&mut test, 0, &encode(&json!({ "id": 1, "fee": 10 })));
+        assert_eq!(fees(&mut test), 10);
+        // Another partition may still be at the older schema.
+        append(&mut test, 1, &encode(&json!({ "id": 2, "note": 0 })));
+        append(&mut test, 1, &encode(&json!({ "id": 2, "fee": 5 })));
+        assert_eq!(fees(&mut test), 15);
+        append(&mut test, 0, &encode(&json!({ "id": 1, "fee": null })));
+        assert_eq!(fees(&mut test), 5);
+        assert_eq!(test.cluster.status().problems, []);
+    }
 }

@@ -7,6 +7,7 @@ mod event_time;
 mod fan_out;
 mod jobs;
 mod order;
+mod overflow;
 mod properties;
 mod size;
 mod truncate;

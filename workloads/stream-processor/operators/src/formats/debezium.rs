@@ -1,21 +1,25 @@
 //! Debezium's change events, in JSON or Avro. An event is read and written as a row of its own.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorate_stream_sql::{
     DataType, Debezium, Encoding, Field, Format, KafkaTable, Metadata, Row, Value,
 };
+use serde::Deserialize;
+use serde::de::IgnoredAny;
 
 use super::connect_schema::{ConnectSchemas, ConnectType};
 use super::placeholders::{Column, Placeholders};
-use super::{Decoder, Encoder, FormatError, SchemaRequest, Schemas, check_null, unframe};
+use super::{Decoder, Encoder, FormatError, SchemaRequest, Schemas, check_null, json, unframe};
 use crate::change::{Change, ChangeKind};
 use crate::log_position::{LogEntry, LogPosition, fingerprint};
 
 /// PostgreSQL keeps a value of this size in its row, because a pointer to it would save nothing.
 const MAX_INLINE_BYTES: usize = 20;
 
-/// The columns that an event's schema has. Events of one schema share the allocation.
+/// The columns that an event's schema has, or without a schema its row. Events of one schema share
+/// the allocation.
 pub type SchemaColumns = Arc<[String]>;
 
 fn event_fields(row: &[Field]) -> Vec<Field> {
@@ -88,6 +92,8 @@ pub struct EventDecoder {
     /// Those of the last event, and those of the last Avro schema with its ID.
     schema_columns: Option<SchemaColumns>,
     avro_columns: Option<(u32, Option<SchemaColumns>)>,
+    /// Those of an event that has a value for every field of the table.
+    all_columns: SchemaColumns,
     /// The columns for the fields after `source`, and for those within it.
     envelope_columns: Vec<usize>,
     origin_columns: Vec<usize>,
@@ -156,6 +162,12 @@ impl EventDecoder {
             connect_schemas: ConnectSchemas::default(),
             schema_columns: None,
             avro_columns: None,
+            all_columns: table
+                .value
+                .fields
+                .iter()
+                .map(|it| it.name.clone())
+                .collect(),
             properties: (!columns.is_empty()).then(|| (columns, Decoder::new(&origin, None))),
             position_decoder: Decoder::new(&position_encoding(&table.value), default_registry),
             sends_log_positions: false,
@@ -252,7 +264,7 @@ impl EventDecoder {
         })
     }
 
-    /// The columns in the schema of the event that was just decoded. `None` if it has no schema.
+    /// The columns of the event that was just decoded, if it shows them.
     pub fn take_schema_columns(&mut self) -> Option<SchemaColumns> {
         self.schema_columns.take()
     }
@@ -266,6 +278,28 @@ impl EventDecoder {
             (id, names.map(|it| it.cloned().collect()))
         });
         columns.clone()
+    }
+
+    /// The fields of the row in a JSON event that was just decoded. Kafka Connect writes every
+    /// column, even a null one, so these stand in for a schema.
+    fn json_columns(&self, payload: &[u8], event: &[Value]) -> Option<SchemaColumns> {
+        #[derive(Deserialize)]
+        struct Images {
+            before: Option<BTreeMap<String, IgnoredAny>>,
+            after: Option<BTreeMap<String, IgnoredAny>>,
+        }
+
+        // With a primary key, the `before` of a delete needs only that key.
+        let uses_before = event[1].is_null() && self.options.primary_key.is_empty();
+        let Value::List(row) = &event[usize::from(!uses_before)] else {
+            return None;
+        };
+        // Only a null can stem from a missing field, so most events need no second pass.
+        if !row.iter().any(Value::is_null) {
+            return Some(self.all_columns.clone());
+        }
+        let Images { before, after } = serde_json::from_slice(json::document(payload)).ok()?;
+        Some(after.or(before)?.into_keys().collect())
     }
 
     /// Reads the fields of the event, and sets the columns of `base` that hold all of `source`.
@@ -303,9 +337,9 @@ impl EventDecoder {
             other => other,
         })?;
         self.schema_columns = match wrapped {
-            Some((_, schema)) => schema.columns.clone(),
-            None if is_json => None,
-            None => self.avro_columns(bytes),
+            Some((_, schema)) if schema.columns.is_some() => schema.columns.clone(),
+            _ if is_json => self.json_columns(payload, event),
+            _ => self.avro_columns(bytes),
         };
         if let Some((columns, decoder)) = &mut self.properties {
             let mut map = [Value::Null];

@@ -14,6 +14,7 @@ use serde_json::value::RawValue;
 
 use crate::formats::connect_schema::ConnectType;
 use crate::formats::{integer, map, nested_row, unframe, utf8};
+use crate::scalar::decimal;
 
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
@@ -105,9 +106,7 @@ pub fn parse_scalar(text: &str, data_type: &DataType) -> Option<Value> {
         DataType::Interval => trimmed.parse().ok().map(Value::from_millis),
         DataType::Float => Some(Value::Double(trimmed.parse::<f32>().ok()?.into())),
         DataType::Double => trimmed.parse().ok().map(Value::Double),
-        DataType::Decimal(..) => crate::cast(&trimmed.into(), &DataType::String, data_type)
-            .ok()
-            .filter(|value| !value.is_null()),
+        DataType::Decimal(..) => crate::cast(&trimmed.into(), &DataType::String, data_type).ok(),
         DataType::Bytes => Some(Value::Bytes(BASE64_STANDARD.decode(trimmed).ok()?.into())),
         DataType::Date | DataType::Timestamp(_) | DataType::TimestampLtz(_)
             if !time::starts_with_year(trimmed) =>
@@ -144,14 +143,9 @@ pub(super) fn scalar(json: &str, data_type: &DataType) -> Option<Value> {
             parse_scalar(&text.ok()?, data_type)
         }
         b'"' => parse_scalar(&json[1..json.len() - 1], data_type),
-        _ if data_type.is_integer() => parse_scalar(json, data_type).or_else(|| {
-            // Flink truncates a fraction.
-            let number = json
-                .parse::<f64>()
-                .ok()
-                .filter(|it| it.abs() < i64::MAX as f64)?;
-            integer(number as i64, data_type)
-        }),
+        _ if data_type.is_integer() => {
+            parse_scalar(json, data_type).or_else(|| integer(whole_number(json)?, data_type))
+        }
         _ if data_type.is_timestamp()
             || matches!(
                 data_type,
@@ -162,6 +156,17 @@ pub(super) fn scalar(json: &str, data_type: &DataType) -> Option<Value> {
         }
         _ => parse_scalar(json, data_type),
     }
+}
+
+/// A number such as `2.0` or `1e3`. Dropping a fraction, as Flink does, would make its totals wrong.
+fn whole_number(json: &str) -> Option<i64> {
+    /// This leaves 19 digits before the point, as many as an `i64` has.
+    const SCALE: u8 = 19;
+    let Value::Decimal(digits) = decimal::parse(json, &DataType::Decimal(2 * SCALE, SCALE))? else {
+        unreachable!("the type is a decimal");
+    };
+    let one = 10_i128.pow(SCALE.into());
+    (digits / one).try_into().ok().filter(|_| digits % one == 0)
 }
 
 /// Replaces a lone surrogate with U+FFFD. JavaScript writes one after cutting a string in an emoji.

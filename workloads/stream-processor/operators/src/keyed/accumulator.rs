@@ -10,6 +10,7 @@ use quorate_stream_sql::{AggregateCall, Node, Row, Value};
 
 use super::function::{Aggregator, Summary, is_invertible};
 use super::ranking::{Ranking, RankingConfig};
+use super::result_row::ResultRow;
 use crate::change::Change;
 use crate::codec::{
     decode_int, decode_value, decode_values, encode_int, encode_row, encode_sort_key, encode_value,
@@ -381,18 +382,26 @@ impl Aggregates {
     }
 
     /// The key at the start of `id`, then the result of each call.
-    pub fn result(&self, mut id: &[u8], accumulator: &Accumulator) -> Result<Row> {
-        let mut row = Vec::with_capacity(self.key_columns + self.calls.len() + 3);
+    pub fn result(&self, mut id: &[u8], accumulator: &Accumulator) -> Result<ResultRow> {
+        let mut key = Vec::with_capacity(self.key_columns + self.calls.len() + 3);
         for _ in 0..self.key_columns {
-            row.push(decode_value(&mut id)?);
+            key.push(decode_value(&mut id)?);
         }
-        let calls = self.calls.iter().zip(&accumulator.partials);
-        row.extend(calls.map(|(call, partial)| match call.origin {
-            Origin::RowCount => Value::Int(accumulator.rows),
-            Origin::Shared(other) => call.aggregator.result(&accumulator.partials[other].summary),
-            Origin::Initial | Origin::Added { .. } => call.aggregator.result(&partial.summary),
-        }));
-        Ok(row)
+        Ok(self.append_results(key, accumulator))
+    }
+
+    pub fn append_results(&self, row: Row, accumulator: &Accumulator) -> ResultRow {
+        let mut row = ResultRow::new(row);
+        for (call, partial) in self.calls.iter().zip(&accumulator.partials) {
+            row.push(match call.origin {
+                Origin::RowCount => Ok(Value::Int(accumulator.rows)),
+                Origin::Shared(other) => {
+                    call.aggregator.result(&accumulator.partials[other].summary)
+                }
+                Origin::Initial | Origin::Added { .. } => call.aggregator.result(&partial.summary),
+            });
+        }
+        row
     }
 
     pub fn delete_details(&self, owner: &[u8], store: &mut Store<'_>) -> Result {

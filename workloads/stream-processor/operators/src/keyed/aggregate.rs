@@ -15,7 +15,10 @@ impl KeyedOperator for GroupAggregate {
         let (old, mut accumulator) = match store.record(0, key)? {
             Some(stored) => {
                 let accumulator = aggregates.decode(&stored)?;
-                (Some(aggregates.result(key, &accumulator)?), accumulator)
+                (
+                    aggregates.result(key, &accumulator)?.into_row(),
+                    accumulator,
+                )
             }
             None if change.kind.is_retraction() => return Ok(()),
             None => (None, aggregates.empty()),
@@ -30,17 +33,21 @@ impl KeyedOperator for GroupAggregate {
             }
         } else {
             store.put_record(0, key, |out| accumulator.encode(out));
-            store.emit_update(old, Some(aggregates.result(key, &accumulator)?));
+            // A result that overflows deletes the earlier one, which would be a wrong total.
+            let new = aggregates
+                .result(key, &accumulator)?
+                .or_reject(store.output);
+            store.emit_update(old, new);
         }
         Ok(())
     }
 
     fn lookup(&self, key: &[u8], _: usize, store: &mut Store<'_>) -> Result<Vec<Row>> {
-        let stored = store.record(0, key)?;
-        stored
-            .iter()
-            .map(|stored| self.0.result(key, &self.0.decode(stored)?))
-            .collect()
+        let Some(stored) = store.record(0, key)? else {
+            return Ok(Vec::new());
+        };
+        let result = self.0.result(key, &self.0.decode(&stored)?)?;
+        Ok(Vec::from_iter(result.into_row()))
     }
 
     fn has_details(&self) -> bool {

@@ -3,8 +3,9 @@
 use quorate_stream_sql::AggregateFunction::{self, *};
 use quorate_stream_sql::{DataType, Value};
 
+use super::sum;
 use crate::codec::{decode_int, decode_value, encode_int, encode_value};
-use crate::scalar::{cast, decimal, narrow};
+use crate::scalar::{EvalError, cast, decimal};
 use crate::store::Result;
 
 /// An aggregate function with its types.
@@ -90,7 +91,7 @@ impl Aggregator {
                 _ => count,
             })]),
             _ if weight > 0 => return self.combine(summary, value, 1),
-            _ => return self.combine(summary, &negate(value), -1),
+            _ => return self.combine(summary, &sum::negate(value), -1),
         };
         summary.count = count;
     }
@@ -103,13 +104,7 @@ impl Aggregator {
             (Count, ..) => return,
             _ if summary.count == 0 => Value::Null,
             _ if was_empty => value.clone(),
-            (Sum | Avg, Value::Int(a), Value::Int(b)) => Value::Int(a.wrapping_add(*b)),
-            (Sum | Avg, Value::Double(a), Value::Double(b)) => Value::Double(a + b),
-            (Sum | Avg, Value::Decimal(a), Value::Decimal(b)) => {
-                a.checked_add(*b).map_or(Value::Null, Value::Decimal)
-            }
-            // A decimal sum has overflowed.
-            (Sum | Avg, ..) => Value::Null,
+            (Sum | Avg, old, new) => sum::add(old, new, &self.result_type),
             (Min, old, new) if new < old => new.clone(),
             (Max, old, new) if new > old => new.clone(),
             (LastValue, _, new) => new.clone(),
@@ -120,38 +115,41 @@ impl Aggregator {
         };
     }
 
-    pub fn result(&self, summary: &Summary) -> Value {
-        match self.function {
-            Count => Value::Int(summary.count),
+    /// Fails if the result exceeds its type.
+    pub fn result(&self, summary: &Summary) -> std::result::Result<Value, EvalError> {
+        let result = match self.function {
+            Count => Some(Value::Int(summary.count)),
+            Sum | Avg if summary.count == 0 => Some(Value::Null),
             Sum => self.quotient(&summary.value, 1),
             Avg => self.quotient(&summary.value, summary.count),
             VarPop | StddevPop => self.dispersion(summary, summary.count),
             VarSamp | StddevSamp => self.dispersion(summary, summary.count - 1),
-            Collect => Value::List(summary.items().into()),
-            Lag(offset) if summary.items().len() <= offset => Value::Null,
-            Lag(_) | Rank | DenseRank => summary.items().first().cloned().unwrap_or(Value::Null),
-            Min | Max | FirstValue | LastValue | ListAgg(_) | ArrayAgg | Nth(_) => {
-                summary.value.clone()
+            Collect => Some(Value::List(summary.items().into())),
+            Lag(offset) if summary.items().len() <= offset => Some(Value::Null),
+            Lag(_) | Rank | DenseRank => {
+                Some(summary.items().first().cloned().unwrap_or(Value::Null))
             }
-        }
+            Min | Max | FirstValue | LastValue | ListAgg(_) | ArrayAgg | Nth(_) => {
+                Some(summary.value.clone())
+            }
+        };
+        result.ok_or_else(|| {
+            let name = match self.function {
+                Sum => "a SUM",
+                Avg => "an AVG",
+                _ => "a variance or standard deviation",
+            };
+            EvalError(format!("{name} overflows {}", self.result_type))
+        })
     }
 
-    fn quotient(&self, sum: &Value, divisor: i64) -> Value {
-        match *sum {
-            Value::Int(sum) => narrow(Value::Int(sum.wrapping_div(divisor)), &self.result_type),
-            Value::Double(sum) => narrow(Value::Double(sum / divisor as f64), &self.result_type),
-            Value::Decimal(sum) => decimal::divide(
-                (sum, self.argument_scale),
-                (divisor.into(), 0),
-                &self.result_type,
-            ),
-            _ => Value::Null,
-        }
+    fn quotient(&self, total: &Value, divisor: i64) -> Option<Value> {
+        sum::divide(total, self.argument_scale, divisor, &self.result_type)
     }
 
-    fn dispersion(&self, summary: &Summary, divisor: i64) -> Value {
+    fn dispersion(&self, summary: &Summary, divisor: i64) -> Option<Value> {
         let ([_, Value::Double(squares)], 1..) = (summary.items(), divisor) else {
-            return Value::Null;
+            return Some(Value::Null);
         };
         // Retractions can leave a negative rounding error.
         let variance = squares.clamp(0.0, f64::INFINITY) / divisor as f64;
@@ -160,8 +158,7 @@ impl Aggregator {
         } else {
             variance.sqrt()
         };
-        // As for a sum, a result that no decimal can hold is null.
-        cast(&Value::Double(result), &DataType::Double, &self.result_type).unwrap_or(Value::Null)
+        cast(&Value::Double(result), &DataType::Double, &self.result_type).ok()
     }
 }
 
@@ -204,14 +201,4 @@ fn update_multiset(entries: &[Value], value: &Value, weight: i64) -> Value {
         .concat()
         .into(),
     )
-}
-
-fn negate(value: &Value) -> Value {
-    match value {
-        Value::Int(value) => Value::Int(value.wrapping_neg()),
-        Value::Double(value) => Value::Double(-value),
-        Value::Decimal(value) => Value::Decimal(-value),
-        // The argument of a `COUNT`, which is not used.
-        _ => Value::Null,
-    }
 }

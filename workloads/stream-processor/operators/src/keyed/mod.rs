@@ -10,6 +10,8 @@ mod join;
 mod key_rows;
 mod ordered;
 mod ranking;
+mod result_row;
+mod sum;
 mod top_n;
 mod upsert;
 mod window;

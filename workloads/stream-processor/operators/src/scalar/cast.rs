@@ -1,5 +1,6 @@
 //! `CAST`, including the text form of every type.
 
+use bigdecimal::ToPrimitive;
 use quorate_stream_sql::time::{
     Zone, civil_from_days, parse_date, parse_local_timestamp, parse_time, starts_with_year,
 };
@@ -9,7 +10,7 @@ use super::calendar::{DAY, HOUR, MINUTE, SECOND, truncate};
 use super::decimal::{self, scale_of};
 use super::{EvalError, Result, map, narrow, string};
 
-/// Converts a value of the type `from`. A decimal that exceeds its precision becomes null.
+/// Converts a value of the type `from`. A number that exceeds the type `to` is an error.
 pub fn cast(value: &Value, from: &T, to: &T) -> Result {
     cast_in(value, from, to, None)
 }
@@ -18,9 +19,11 @@ pub fn cast(value: &Value, from: &T, to: &T) -> Result {
 pub(super) fn cast_in(value: &Value, from: &T, to: &T, zone: Option<&Zone>) -> Result {
     // The message reaches logs and the status, so it does not quote the user's data.
     convert(value, from, to, zone).ok_or_else(|| {
-        EvalError(format!(
-            "cannot cast this {from} to {to}; TRY_CAST returns NULL instead"
-        ))
+        EvalError(if from.is_numeric() && to.is_numeric() {
+            format!("this {from} overflows {to}; use a wider type, or TRY_CAST to get NULL")
+        } else {
+            format!("cannot cast this {from} to {to}; TRY_CAST returns NULL instead")
+        })
     })
 }
 
@@ -56,7 +59,7 @@ fn convert(value: &Value, from: &T, to: &T, zone: Option<&Zone>) -> Option<Value
         (&Value::Int(value), _) => match to {
             T::Boolean => Value::Bool(value != 0),
             T::Float | T::Double => Value::Double(value as f64),
-            T::Decimal(..) => decimal::convert((value.into(), 0), to),
+            T::Decimal(..) => decimal::convert((value.into(), 0), to)?,
             T::Date if from.is_timestamp() => Value::Int(value.div_euclid(DAY)),
             T::Time(digits) | T::Timestamp(digits) | T::TimestampLtz(digits) => {
                 Value::Int(truncate(value, *digits))
@@ -67,14 +70,13 @@ fn convert(value: &Value, from: &T, to: &T, zone: Option<&Zone>) -> Option<Value
             T::Boolean => Value::Bool(value != 0.0),
             T::Float | T::Double => Value::Double(value),
             T::Decimal(..) => decimal::parse(&format!("{value:e}"), to)?,
-            T::TinyInt | T::SmallInt | T::Int => Value::Int((value as i32).into()),
-            _ => Value::Int(value as i64),
+            _ => Value::Int(value.to_i64()?),
         },
         (&Value::Decimal(value), _) => match to {
             T::Boolean => Value::Bool(value != 0),
             T::Float | T::Double => Value::Double(decimal::to_double((value, scale_of(from)))),
-            T::Decimal(..) => decimal::convert((value, scale_of(from)), to),
-            _ => Value::Int((value / 10i128.pow(scale_of(from) as u32)) as i64),
+            T::Decimal(..) => decimal::convert((value, scale_of(from)), to)?,
+            _ => Value::Int((value / 10i128.pow(scale_of(from) as u32)).to_i64()?),
         },
         (Value::List(values), _) => {
             let element = |(index, value)| {
@@ -98,7 +100,7 @@ fn convert(value: &Value, from: &T, to: &T, zone: Option<&Zone>) -> Option<Value
         }
         _ => return None,
     };
-    Some(narrow(converted, to))
+    narrow(converted, to)
 }
 
 fn element_type(nested: &T, index: usize) -> &T {
@@ -120,8 +122,7 @@ fn parse(text: &str, to: &T, zone: Option<&Zone>) -> Option<Value> {
         T::TinyInt | T::SmallInt | T::Int | T::BigInt => {
             let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
             let value = Value::Int(whole.parse().ok()?);
-            let is_valid = fraction.bytes().all(|digit| digit.is_ascii_digit())
-                && narrow(value.clone(), to) == value;
+            let is_valid = fraction.bytes().all(|digit| digit.is_ascii_digit());
             is_valid.then_some(value)?
         }
         T::Float | T::Double => Value::Double(text.parse().ok()?),

@@ -1,4 +1,4 @@
-//! Evaluates scalar expressions with Flink's semantics.
+//! Evaluates scalar expressions with Flink's semantics, except that an overflow is an error.
 
 mod calendar;
 mod cast;
@@ -247,9 +247,9 @@ fn strict(function: F, values: &[&Value], args: &[Expr], result: &DataType) -> R
         F::Add | F::Subtract | F::Multiply | F::Divide | F::Modulo => {
             numbers::arithmetic(function, values, args, result)?
         }
-        F::Negate | F::Abs | F::Sign => numbers::signed(function, first, result),
+        F::Negate | F::Abs | F::Sign => numbers::signed(function, first, result)?,
         F::Floor | F::Ceil | F::Round | F::Truncate => {
-            numbers::round(function, values, first_type, result)
+            numbers::round(function, values, first_type, result)?
         }
         F::AddMonths | F::MonthsBetween | F::Extract(_) | F::FloorTime(_) | F::CeilTime(_) => {
             calendar::call(function, values)

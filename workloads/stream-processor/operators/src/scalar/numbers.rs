@@ -6,20 +6,33 @@ use quorate_stream_sql::{DataType, Expr, Function as F, Value};
 use super::decimal::{self, scale_of};
 use super::{EvalError, Result, int};
 
-/// Wraps an integer, or rounds a floating-point number, to the width of its type.
-pub(crate) fn narrow(value: Value, data_type: &DataType) -> Value {
-    match (value, data_type) {
-        (Value::Int(value), DataType::TinyInt) => Value::Int((value as i8).into()),
-        (Value::Int(value), DataType::SmallInt) => Value::Int((value as i16).into()),
-        (Value::Int(value), DataType::Int) => Value::Int((value as i32).into()),
-        // The sign of a computed NaN depends on the processor, and would split a group.
-        (Value::Double(value), _) if value.is_nan() => Value::Double(f64::NAN),
-        (Value::Double(value), DataType::Float) => Value::Double((value as f32).into()),
+/// Rounds a floating-point number to the width of its type. `None` if an integer exceeds its type.
+pub(crate) fn narrow(value: Value, data_type: &DataType) -> Option<Value> {
+    Some(match (value, data_type) {
+        (Value::Int(value), DataType::TinyInt) => Value::Int(i8::try_from(value).ok()?.into()),
+        (Value::Int(value), DataType::SmallInt) => Value::Int(i16::try_from(value).ok()?.into()),
+        (Value::Int(value), DataType::Int) => Value::Int(i32::try_from(value).ok()?.into()),
+        (Value::Double(value), DataType::Float) => double((value as f32).into()),
+        (Value::Double(value), _) => double(value),
         (Value::Int(value), DataType::Time(_)) => {
             Value::Int(value.rem_euclid(super::calendar::DAY))
         }
         (value, _) => value,
-    }
+    })
+}
+
+/// The sign of a computed NaN depends on the processor, and would split a group.
+fn double(value: f64) -> Value {
+    Value::Double(if value.is_nan() { f64::NAN } else { value })
+}
+
+/// The result of a function as a value of its type. `None` stands for an overflow.
+fn checked(value: Option<Value>, result: &DataType) -> Result {
+    value.and_then(|it| narrow(it, result)).ok_or_else(|| {
+        EvalError(format!(
+            "the result of an arithmetic operation overflows {result}; cast an operand to a wider type"
+        ))
+    })
 }
 
 pub(super) fn arithmetic(
@@ -34,20 +47,22 @@ pub(super) fn arithmetic(
                 "division by zero; guard the divisor with NULLIF".to_owned(),
             ));
         }
-        (&Value::Int(a), &Value::Int(b)) => Value::Int(match function {
-            F::Add => a.wrapping_add(b),
-            F::Subtract => a.wrapping_sub(b),
-            F::Multiply => a.wrapping_mul(b),
-            F::Divide => a.wrapping_div(b),
-            _ => a.wrapping_rem(b),
-        }),
-        (Value::Double(a), Value::Double(b)) => Value::Double(match function {
+        (&Value::Int(a), &Value::Int(b)) => match function {
+            F::Add => a.checked_add(b),
+            F::Subtract => a.checked_sub(b),
+            F::Multiply => a.checked_mul(b),
+            F::Divide => a.checked_div(b),
+            // The remainder of `i64::MIN / -1` is 0, although the quotient overflows.
+            _ => Some(a.wrapping_rem(b)),
+        }
+        .map(Value::Int),
+        (Value::Double(a), Value::Double(b)) => Some(Value::Double(match function {
             F::Add => a + b,
             F::Subtract => a - b,
             F::Multiply => a * b,
             F::Divide => a / b,
             _ => a % b,
-        }),
+        })),
         (&Value::Decimal(a), &Value::Decimal(b)) => {
             let (a, b) = (
                 (a, scale_of(&args[0].data_type)),
@@ -63,27 +78,27 @@ pub(super) fn arithmetic(
         }
         _ => unreachable!("the planner casts operands to one representation"),
     };
-    Ok(narrow(value, result))
+    checked(value, result)
 }
 
-pub(super) fn signed(function: F, value: &Value, result: &DataType) -> Value {
+pub(super) fn signed(function: F, value: &Value, result: &DataType) -> Result {
     let value = match (function, value) {
-        (F::Negate, Value::Int(value)) => Value::Int(value.wrapping_neg()),
-        (F::Negate, Value::Double(value)) => Value::Double(-value),
-        (F::Negate, Value::Decimal(value)) => Value::Decimal(-value),
-        (F::Abs, Value::Int(value)) => Value::Int(value.wrapping_abs()),
-        (F::Abs, Value::Double(value)) => Value::Double(value.abs()),
-        (F::Abs, Value::Decimal(value)) => Value::Decimal(value.abs()),
-        (_, Value::Int(value)) => Value::Int(value.signum()),
-        (_, Value::Double(0.0)) => value.clone(),
-        (_, Value::Double(value)) => Value::Double(value.signum()),
+        (F::Negate, Value::Int(value)) => value.checked_neg().map(Value::Int),
+        (F::Negate, Value::Double(value)) => Some(Value::Double(-value)),
+        (F::Negate, Value::Decimal(value)) => Some(Value::Decimal(-value)),
+        (F::Abs, Value::Int(value)) => value.checked_abs().map(Value::Int),
+        (F::Abs, Value::Double(value)) => Some(Value::Double(value.abs())),
+        (F::Abs, Value::Decimal(value)) => Some(Value::Decimal(value.abs())),
+        (_, Value::Int(value)) => Some(Value::Int(value.signum())),
+        (_, Value::Double(0.0)) => Some(value.clone()),
+        (_, Value::Double(value)) => Some(Value::Double(value.signum())),
         (_, Value::Decimal(value)) => decimal::convert((value.signum(), 0), result),
         _ => unreachable!("the planner checked the type"),
     };
-    narrow(value, result)
+    checked(value, result)
 }
 
-pub(super) fn round(function: F, values: &[&Value], from: &DataType, result: &DataType) -> Value {
+pub(super) fn round(function: F, values: &[&Value], from: &DataType, result: &DataType) -> Result {
     let digits = values.get(1).map_or(0, |digits| int(digits));
     let mode = match function {
         F::Floor => RoundingMode::Floor,
@@ -93,22 +108,22 @@ pub(super) fn round(function: F, values: &[&Value], from: &DataType, result: &Da
     };
     let round = |value| decimal::round(&value, digits, mode);
     let value = match *values[0] {
-        Value::Int(value) if digits < 0 => {
-            Value::Int(round(value.into()).to_i128().expect("at most 20 digits") as i64)
-        }
+        Value::Int(value) if digits < 0 => round(value.into()).to_i64().map(Value::Int),
         Value::Decimal(value) => {
             decimal::from_big(&round(decimal::big((value, scale_of(from)))), result)
         }
-        Value::Double(value) if function == F::Floor => Value::Double(value.floor()),
-        Value::Double(value) if function == F::Ceil => Value::Double(value.ceil()),
+        Value::Double(value) if function == F::Floor => Some(Value::Double(value.floor())),
+        Value::Double(value) if function == F::Ceil => Some(Value::Double(value.ceil())),
         // Flink rounds the shortest decimal form, so that 1.005 becomes 1.01.
         Value::Double(value) if value.is_finite() => {
             let rounded = round(format!("{value:e}").parse().expect("a finite number"));
-            Value::Double(rounded.to_string().parse().expect("a decimal is a number"))
+            Some(Value::Double(
+                rounded.to_string().parse().expect("a decimal is a number"),
+            ))
         }
-        _ => values[0].clone(),
+        _ => Some(values[0].clone()),
     };
-    narrow(value, result)
+    checked(value, result)
 }
 
 pub(super) fn transcendental(function: F, values: &[&Value]) -> Value {
@@ -130,5 +145,5 @@ pub(super) fn transcendental(function: F, values: &[&Value]) -> Value {
         F::Atan2 => x.atan2(y),
         _ => unreachable!("{function:?} takes no DOUBLE"),
     };
-    narrow(Value::Double(value), &DataType::Double)
+    double(value)
 }

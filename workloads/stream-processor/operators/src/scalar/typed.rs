@@ -91,5 +91,5 @@ pub(super) fn exact(expr: &Expr, row: &[Value]) -> Option<Decimal> {
         F::Cast => decimal::convert(first, to),
         F::Add => decimal::add(first, exact(&args[1], row)?, to),
         _ => decimal::multiply(first, exact(&args[1], row)?, to),
-    })
+    }?)
 }

@@ -7,6 +7,7 @@ mod duckdb;
 mod generator;
 mod job;
 mod ordered;
+mod overflow;
 mod scalar;
 mod stateful;
 mod time_zones;

@@ -79,3 +79,40 @@ fn a_random_column_has_one_value_per_row() {
     job.send("a", ChangeKind::Insert, &Default::default());
     assert_eq!(job.result(), ["TRUE,FALSE"]);
 }
+
+/// Flink wraps these around, or returns null.
+#[test]
+fn an_overflow_fails_the_row() {
+    for expression in [
+        "CAST(2147483647 AS INT) + CAST(v AS INT)",
+        "9223372036854775807 + v",
+        "-9223372036854775807 - v - v",
+        "v * 4294967296 * 4294967296",
+        "(-9223372036854775807 - v) / -v",
+        "-(-9223372036854775807 - v)",
+        "ABS(CAST(-2147483647 - v AS INT))",
+        "ROUND(v * 9223372036854775807, -1)",
+        "CAST(v * 300 AS TINYINT)",
+        "CAST(v * 1e20 AS INT)",
+        "CAST(v * 1e19 AS BIGINT)",
+        "CAST(SQRT(-v) AS BIGINT)",
+        "CAST(d * 9223372036854775807 AS BIGINT)",
+        "CAST(d * 100 AS DECIMAL(3, 1))",
+        "CAST(v * 100 AS DECIMAL(3, 1))",
+        "CAST(v * 1e2 AS DECIMAL(3, 1))",
+        "CAST('100' AS DECIMAL(3, 1))",
+        "CAST(REPEAT('9', 38) AS DECIMAL(38, 0)) + v",
+        "CAST(REPEAT('9', 38) AS DECIMAL(38, 0)) * d",
+        "CAST(REPEAT('9', 38) AS DECIMAL(38, 0)) / d",
+    ] {
+        assert_eq!(evaluate("UTC", expression), "error", "{expression}");
+    }
+    check(
+        "UTC",
+        "9223372036854775806 + v => <9223372036854775807>
+         MOD(-9223372036854775807 - v, -v) => <0>
+         CAST(v * -128.9e0 AS TINYINT) => <-128>
+         TRY_CAST(v * 300 AS TINYINT) => <NULL>
+         TRY_CAST(d * 100 AS DECIMAL(3, 1)) => <NULL>",
+    );
+}

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate_kafka::{Record, record_headers};
+use quorate_parser_guard::guard;
 use quorate_stream_processor_operators::formats::debezium::{EventDecoder, SchemaColumns};
 use quorate_stream_processor_operators::formats::{Decoder, FormatError, Schemas};
 use quorate_stream_processor_operators::{Change, ChangeKind};
@@ -74,7 +75,7 @@ impl RecordDecoder {
         DecodeError::of(&self.table.value.format, error.into())
     }
 
-    /// The columns in the schema of the Debezium event that was just decoded.
+    /// The columns of the Debezium event that was just decoded.
     pub fn take_schema_columns(&mut self) -> Option<SchemaColumns> {
         self.events.as_mut()?.take_schema_columns()
     }
@@ -82,6 +83,19 @@ impl RecordDecoder {
     /// Appends the record's changes, which are void after an error. Returns the error of a field
     /// that `ignore-parse-errors` has made null.
     pub fn decode(
+        &mut self,
+        origin: (&str, i32),
+        record: &Record<'_>,
+        encoded: &[u8],
+        schemas: &Schemas,
+        changes: &mut Vec<Change>,
+    ) -> Result<Option<String>, DecodeError> {
+        // The decoders keep only buffers, and cache entries that are complete.
+        guard(|| self.decode_unguarded(origin, record, encoded, schemas, changes))
+            .map_err(|panic| panic.to_string())?
+    }
+
+    fn decode_unguarded(
         &mut self,
         (topic, partition): (&str, i32),
         record: &Record<'_>,

@@ -1,4 +1,4 @@
-//! Notices a column that leaves the schema of a partition's Debezium events.
+//! Notices a column that leaves a partition's Debezium events.
 //!
 //! Reading a renamed or dropped column as null would make its totals wrong. A column that only the
 //! older events lack was added later, and is null in those.

@@ -9,6 +9,7 @@ use quorate_stream_sql::{AggregateCall, Frame, Node, Row, Value};
 use crate::change::{Change, ChangeKind};
 use crate::codec::{decode_int, decode_row, encode_row, with_ints};
 use crate::keyed::accumulator::{Accumulator, Aggregates};
+use crate::keyed::result_row::ResultRow;
 use crate::store::{Result, Space, Store, missing_entry};
 
 /// The prefix of the queue. Those of the calls' details are not negative.
@@ -142,7 +143,7 @@ impl FrameAggregates {
         Ok(())
     }
 
-    pub fn results(&self, state: &FrameState) -> Result<Row> {
-        self.aggregates.result(&[], &state.accumulator)
+    pub fn append_results(&self, row: Row, state: &FrameState) -> ResultRow {
+        self.aggregates.append_results(row, &state.accumulator)
     }
 }

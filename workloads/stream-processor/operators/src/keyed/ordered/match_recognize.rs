@@ -10,6 +10,7 @@ use super::nfa::{Event, Nfa, Run};
 use super::time_order::{Consumer, Retention, set_timeout};
 use crate::change::{ChangeKind, Rejection};
 use crate::codec::decode_values;
+use crate::keyed::result_row::ResultRow;
 use crate::scalar::{Clock, EvalError};
 use crate::store::{Result, Store};
 
@@ -73,9 +74,12 @@ impl MatchRecognize {
 
     fn emit(&self, key: &[u8], time: i64, matches: &[&Run], store: &mut Store<'_>) -> Result {
         for run in matches {
-            let mut row = decode_values(&mut &*key, self.key_columns)?;
-            row.extend(self.nfa.values(run).chain([Value::from_millis(time)]));
-            store.output.emit(ChangeKind::Insert, row);
+            let mut row = ResultRow::new(decode_values(&mut &*key, self.key_columns)?);
+            self.nfa.values(run).for_each(|value| row.push(value));
+            row.push(Ok(Value::from_millis(time)));
+            if let Some(row) = row.or_reject(store.output) {
+                store.output.emit(ChangeKind::Insert, row);
+            }
         }
         Ok(())
     }

@@ -93,7 +93,7 @@ impl Nfa {
             && variables[1..].iter().all(|it| it.quantifier.min == 0)
     }
 
-    pub fn values(&self, run: &Run) -> impl Iterator<Item = Value> {
+    pub fn values(&self, run: &Run) -> impl Iterator<Item = Result<Value, EvalError>> {
         self.aggregators
             .iter()
             .zip(&run.values)
@@ -165,7 +165,7 @@ impl Nfa {
         };
         let split = self.pattern.condition_values;
         self.aggregate(&mut run, 0..split, event)?;
-        let values: Row = self.values(&run).take(split).collect();
+        let values: Row = self.values(&run).take(split).collect::<Result<_, _>>()?;
         if !is_true(
             &self.pattern.variables[variable].condition,
             &values,

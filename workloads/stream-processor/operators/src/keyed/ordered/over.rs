@@ -64,14 +64,19 @@ impl Consumer for Over {
         self.push(key, time, row, store).map(drop)
     }
 
-    fn consume(&self, key: &[u8], time: i64, mut row: Row, store: &mut Store<'_>) -> Result {
+    fn consume(&self, key: &[u8], time: i64, row: Row, store: &mut Store<'_>) -> Result {
         let state = if self.needs_peers() {
             self.load(key, store)?
         } else {
             self.push(key, time, &row, store)?
         };
-        row.extend(self.frames.results(&state)?);
-        store.output.emit(ChangeKind::Insert, row);
+        if let Some(row) = self
+            .frames
+            .append_results(row, &state)
+            .or_reject(store.output)
+        {
+            store.output.emit(ChangeKind::Insert, row);
+        }
         Ok(())
     }
 

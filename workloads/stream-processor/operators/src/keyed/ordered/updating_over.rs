@@ -7,7 +7,7 @@
 use quorate_stream_sql::{Row, SortKey};
 
 use super::frame::{FrameAggregates, FrameState};
-use crate::change::{Change, ChangeKind};
+use crate::change::Change;
 use crate::codec::{decode_row, encode_row, encode_sort_keys, row_bytes, with_ints};
 use crate::keyed::KeyedOperator;
 use crate::store::{Cursor, Result, Space, Store};
@@ -23,7 +23,7 @@ pub(super) struct UpdatingOver {
 
 struct StoredRow {
     row: Row,
-    /// Empty until the row is emitted.
+    /// Empty until the row is emitted, and while one of them overflows.
     results: Row,
     frame_before: Vec<u8>,
 }
@@ -79,10 +79,7 @@ impl UpdatingOver {
                 if wanted.take_if(|row| stored.starts_with(row)).is_some() {
                     store.delete(Space::Details, id);
                     let emitted = StoredRow::decode(stored)?.output();
-                    store.output.emit(
-                        ChangeKind::Delete,
-                        emitted.expect("earlier changes have finished"),
-                    );
+                    store.output.replace(emitted, None);
                 }
                 Ok(())
             })?;
@@ -129,8 +126,11 @@ impl UpdatingOver {
                     cursor.outer = peers;
                 }
                 let old = current.output();
-                current.results = self.frames.results(frame)?;
-                let new = current.output();
+                let new = self.frames.append_results(current.row.clone(), frame);
+                let new = new.or_reject(store.output);
+                current.results = new
+                    .as_ref()
+                    .map_or_default(|row| row[current.row.len()..].to_vec());
                 if old != new {
                     store.output.replace(old, new);
                 }

@@ -6,6 +6,7 @@ use crate::change::{Change, ChangeKind};
 use crate::codec::{decode_change, decode_int, encode_change, encode_int, with_ints};
 use crate::keyed::KeyedOperator;
 use crate::keyed::accumulator::{Accumulator, Aggregates};
+use crate::keyed::result_row::ResultRow;
 use crate::state::MemoryState;
 use crate::store::{Cursor, Result, Space, Store, inspect};
 use crate::windows::Bounds;
@@ -64,18 +65,17 @@ impl Pane {
         store.put(Space::Panes, id, &stored);
     }
 
-    pub fn result(&self, id: &[u8], aggregates: &Aggregates) -> Result<Row> {
-        Ok(self
-            .bounds
-            .append_to(aggregates.result(id, &self.accumulator)?))
+    pub fn result(&self, id: &[u8], aggregates: &Aggregates) -> Result<ResultRow> {
+        let result = aggregates.result(id, &self.accumulator)?;
+        Ok(result.map(|row| self.bounds.append_to(row)))
     }
 
     /// Emits the pane as a window, unless all of its rows were retracted.
     pub fn emit(&self, id: &[u8], aggregates: &Aggregates, store: &mut Store<'_>) -> Result {
-        if self.accumulator.rows != 0 {
-            store
-                .output
-                .emit(ChangeKind::Insert, self.result(id, aggregates)?);
+        if self.accumulator.rows != 0
+            && let Some(row) = self.result(id, aggregates)?.or_reject(store.output)
+        {
+            store.output.emit(ChangeKind::Insert, row);
         }
         Ok(())
     }

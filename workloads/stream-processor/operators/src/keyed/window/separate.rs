@@ -60,12 +60,12 @@ impl KeyedOperator for SeparateWindows {
     }
 
     fn lookup(&self, key: &[u8], limit: usize, store: &mut Store<'_>) -> Result<Vec<Row>> {
-        let panes = store.scan(Space::Panes, key, key, limit)?.into_iter();
-        panes
-            .map(|(_, stored)| {
-                Pane::decode(&stored, &self.aggregates)?.result(key, &self.aggregates)
-            })
-            .collect()
+        let mut rows = Vec::new();
+        for (_, stored) in store.scan(Space::Panes, key, key, limit)? {
+            let pane = Pane::decode(&stored, &self.aggregates)?;
+            rows.extend(pane.result(key, &self.aggregates)?.into_row());
+        }
+        Ok(rows)
     }
 
     fn uses_processing_time(&self) -> bool {

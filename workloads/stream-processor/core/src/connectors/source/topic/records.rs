@@ -63,7 +63,7 @@ impl TopicReader {
                             .columns
                             .find_dropped(&self.required_columns, schema, record.offset)
                 {
-                    let error = format!("earlier events have `{name}`, but its schema does not");
+                    let error = format!("earlier events have `{name}`, but this one does not");
                     return batch.reject(BadRecord {
                         reason: BadRecord::DROPPED_COLUMN,
                         ..BadRecord::new(&self.topic, index, record.offset, error)
