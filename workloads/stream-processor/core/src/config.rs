@@ -37,6 +37,8 @@ pub struct Config {
     /// The size of the output that requests an early checkpoint. The other sizes of the sinks are
     /// proportional to it.
     pub output_bytes: usize,
+    /// The memory for the decompressed records of all source topics together.
+    pub decompressed_bytes: usize,
     /// The rows that pass through the operators together. They should fit into the CPU's cache.
     pub batch_rows: usize,
     /// The records of a checkpoint that are written to the local store together.
@@ -68,6 +70,7 @@ impl Config {
             failure_heartbeats: 15,
             file_bytes: 2 << 20,
             output_bytes: 2 << 20,
+            decompressed_bytes: 32 << 20,
             batch_rows: 256,
             batch_writes: 8192,
             min_chain_length: 32,

@@ -11,6 +11,7 @@ use quorate_member_runtime::volume::DEFAULT_RESERVE_BYTES;
 use quorate_member_runtime::{ClientListener, Kind, Member};
 use quorate_multi_raft::Fatal;
 use quorate_rocks::RocksOptions;
+use quorate_server_base::client_memory;
 use quorate_server_base::fd_limit::FdLimit;
 use quorate_server_base::http_listeners::ADMIN_MAX_FDS;
 use quorate_store::StateError;
@@ -54,6 +55,8 @@ const CHECKPOINT_RESERVE_BYTES: u64 = quorate_store::ballast::RELEASE_BELOW_BYTE
 /// Runs the member until shutdown (`Ok`) or a fatal error.
 pub async fn run(settings: MemberSettings) -> Result<()> {
     let member = Member::start(KIND, &settings.common)?;
+    let limits = settings.client_limits();
+    client_memory::configure(limits);
     let volume = member
         .open_volume(&settings.data_dir, DEFAULT_RESERVE_BYTES)
         .await?;
@@ -99,6 +102,7 @@ pub async fn run(settings: MemberSettings) -> Result<()> {
     let config = Config {
         shared_checkpoints: settings.checkpoint_location.is_some(),
         state_buffer_bytes: settings.state_buffer_bytes,
+        decompressed_bytes: limits.requests,
         drops_late_rows: settings.drop_late_rows,
         ..Config::new(
             settings.common.name.clone(),

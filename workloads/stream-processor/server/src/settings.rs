@@ -4,13 +4,14 @@ use std::path::PathBuf;
 
 use quorate_member_runtime::backup::BackupSettings;
 use quorate_member_runtime::{CommonSettings, RaftSettings};
+use quorate_server_base::client_memory::Limits;
 use quorate_server_base::config::{ConfigErrors, Settings, check_limits};
 use quorate_wire::BackupLocation;
 use quorate_wire::stream_processor as limits;
 use serde::Serialize;
 
-/// The memory of the program, RocksDB's memtables, unpublished output, merges and the network.
-const FIXED_BYTES: usize = 128 << 20;
+/// The memory of RocksDB's memtables, unpublished output, merges and the bus.
+const FIXED_BYTES: usize = 40 << 20;
 /// The open epoch, and the previous one together with its encoded file, in state buffers.
 const STATE_BUFFERS: usize = 4;
 
@@ -82,14 +83,28 @@ impl MemberSettings {
             .transpose()
     }
 
-    /// Half of the budget's remainder, unless a field sets it. The other half leaves room for the
-    /// allocator and for the page cache.
+    /// The sources' decompressed records take the share for requests, since no HTTP request has a body.
+    pub(crate) fn client_limits(&self) -> Limits {
+        let budget = self.common.memory_budget();
+        Limits {
+            connections: budget.share(8),
+            requests: budget.share(12),
+            replies: budget.share(8),
+        }
+    }
+
+    /// Half of what the state buffers leave of the share for state, unless a field sets it. The other
+    /// half leaves room for the allocator and for the page cache.
     pub(crate) fn block_cache_bytes(&self) -> usize {
         if self.state_cache_bytes != limits::STATE_CACHE_BYTES.default as usize {
             return self.state_cache_bytes;
         }
         let reserved = FIXED_BYTES + STATE_BUFFERS * self.state_buffer_bytes;
-        let remainder = (self.common.memory_budget().bytes() as usize).saturating_sub(reserved);
+        let remainder = self
+            .common
+            .memory_budget()
+            .share(72)
+            .saturating_sub(reserved);
         self.state_cache_bytes.max(remainder / 2)
     }
 
@@ -173,11 +188,11 @@ mod tests {
 
     #[test]
     fn the_block_cache_follows_the_budget_unless_it_is_set() {
-        for (budget, set, expected) in [(128, 32, 32), (256, 32, 32), (1024, 32, 416), (1024, 8, 8)]
+        for (budget, set, expected) in [(128, 32, 32), (256, 32, 32), (1024, 32, 293), (1024, 8, 8)]
         {
             let mut settings = load(&format!("--memory-budget-bytes={}", budget << 20)).unwrap();
             settings.state_cache_bytes = set << 20;
-            assert_eq!(settings.block_cache_bytes(), expected << 20);
+            assert_eq!(settings.block_cache_bytes() >> 20, expected);
         }
     }
 

@@ -24,9 +24,6 @@ const SHORT_POLL_MS: i32 = 50;
 const BUFFER_BYTES: usize = 8 << 20;
 const MIN_PARTITION_BYTES: usize = 64 << 10;
 const MAX_PARTITION_BYTES: usize = 1 << 20;
-/// The decompressed records of all partitions together. A batch beyond its partition's share is
-/// decompressed again for each further part.
-const DECOMPRESSED_BYTES: usize = 32 << 20;
 
 /// The two fetches that may be in flight to a leader. With only one, a partition with a backlog
 /// would wait for the long poll of the others whenever its buffer had been full.
@@ -58,6 +55,7 @@ pub struct Consumer {
     client: Client,
     topic: String,
     isolation: i8,
+    decompressed_bytes: usize,
     metadata: Option<MetadataTopic>,
     /// `None` if the metadata is known to be stale.
     refreshed_at: Option<i64>,
@@ -68,11 +66,15 @@ pub struct Consumer {
 
 impl Consumer {
     /// A consumer without partitions. It waits for the topic, and does not create it.
-    pub fn new(client: Client, topic: &str, isolation: i8) -> Self {
+    ///
+    /// The partitions share `decompressed_bytes` for the records of compressed batches. A batch
+    /// beyond its partition's share is decompressed again for each further part.
+    pub fn new(client: Client, topic: &str, isolation: i8, decompressed_bytes: usize) -> Self {
         Self {
             client,
             topic: topic.into(),
             isolation,
+            decompressed_bytes,
             metadata: None,
             refreshed_at: None,
             refresh: RetryTask::default(),
@@ -110,7 +112,7 @@ impl Consumer {
 
     /// An assigned partition, to consume from.
     pub fn partition_mut(&mut self, index: i32) -> Option<&mut PartitionReader> {
-        let share = DECOMPRESSED_BYTES / self.partitions.len().max(1);
+        let share = self.decompressed_bytes / self.partitions.len().max(1);
         let reader = self.partitions.get_mut(&index)?;
         reader.max_decompressed_bytes = share.max(MIN_PARTITION_BYTES);
         Some(reader)

@@ -24,6 +24,8 @@ pub struct ConnectorConfig {
     pub dead_letter_topic: Option<String>,
     /// See [`crate::Config::output_bytes`].
     pub output_bytes: usize,
+    /// See [`crate::Config::decompressed_bytes`].
+    pub decompressed_bytes: usize,
     /// Call IDs count up from here, and must differ from those of earlier attempts.
     pub first_call_id: u64,
     /// Where the sources publish which of them decodes records.

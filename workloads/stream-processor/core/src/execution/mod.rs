@@ -133,6 +133,7 @@ impl Execution {
             exactly_once: job.guarantee == Guarantee::ExactlyOnce,
             dead_letter_topic: job.dead_letter_topic,
             output_bytes: config.output_bytes,
+            decompressed_bytes: config.decompressed_bytes,
             first_call_id,
             active_node: config.active_node.clone(),
         };

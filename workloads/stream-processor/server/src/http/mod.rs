@@ -7,7 +7,7 @@ mod state;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ::http::{HeaderMap, StatusCode, Uri};
+use ::http::{StatusCode, Uri};
 use axum::Router;
 use quorate_server_base::http::admission::{Admission, ConnectionUsage};
 use quorate_server_base::http::openapi::{self, Security};
@@ -16,7 +16,7 @@ use quorate_server_base::http::problem::{
 };
 use quorate_server_base::http::route_table::RouteTable;
 use quorate_stream_processor_core::{Request, RequestError, Response};
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -27,8 +27,8 @@ use crate::metrics::RequestMetrics;
 use crate::state_size::StateSizes;
 
 const MAX_PENDING_REQUESTS: usize = 1024;
-/// The total size of the large responses that clients have not read yet.
-const MAX_PENDING_BYTES: usize = 128 << 20;
+/// The size of a lookup's rows is unknown until they are read, so further lookups wait.
+const MAX_LOOKUPS: usize = 16;
 
 /// What the handlers share.
 pub struct Api {
@@ -36,6 +36,7 @@ pub struct Api {
     view: watch::Receiver<WorkerView>,
     metrics: RequestMetrics,
     admission: Admission,
+    lookups: Semaphore,
     busy_time: Arc<BusyTime>,
     state_sizes: Arc<StateSizes>,
 }
@@ -48,9 +49,7 @@ impl Api {
         class: &'static str,
         request: Request,
     ) -> Result<Response, ApiError> {
-        let admitted = self
-            .admission
-            .admit(usage, &HeaderMap::new(), 0, "body", "");
+        let admitted = self.admission.admit_bytes(usage, 0).await;
         let admitted =
             admitted.inspect_err(|_| self.metrics.record(class, true, Duration::ZERO))?;
         let (api, started) = (Arc::clone(self), Instant::now());
@@ -105,7 +104,7 @@ pub fn routes(
     busy_time: Arc<BusyTime>,
     state_sizes: Arc<StateSizes>,
 ) -> Router {
-    let admission = Admission::new(MAX_PENDING_REQUESTS, MAX_PENDING_BYTES);
+    let admission = Admission::new(MAX_PENDING_REQUESTS, Semaphore::MAX_PERMITS);
     table()
         .into_router()
         .fallback(path_fallback)
@@ -115,6 +114,7 @@ pub fn routes(
             view,
             metrics,
             admission,
+            lookups: Semaphore::new(MAX_LOOKUPS),
             busy_time,
             state_sizes,
         }))

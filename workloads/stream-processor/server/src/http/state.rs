@@ -1,6 +1,7 @@
 //! Lists the stateful nodes of the plan, and looks up the state of a key.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
@@ -8,9 +9,10 @@ use axum::response::IntoResponse;
 use bytes::Bytes;
 use http::Uri;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE};
+use quorate_server_base::client_memory::{self, Use};
 use quorate_server_base::http::admission::ConnectionUsage;
 use quorate_server_base::http::parameters::{Parameters, decode};
-use quorate_server_base::http::problem::{ApiError, bad_request};
+use quorate_server_base::http::problem::{ApiError, bad_request, busy};
 use quorate_stream_processor_core::{Request, Response};
 use quorate_stream_processor_operators::formats::write_json_row;
 use quorate_stream_sql::{Field, Node, Plan, Row};
@@ -23,6 +25,10 @@ use crate::metrics::LOOKUP;
 
 const DEFAULT_LIMIT: usize = 100;
 const MAX_LIMIT: usize = 10_000;
+/// The memory that a lookup reserves for each row until it knows their size.
+const ESTIMATED_ROW_BYTES: usize = 512;
+/// How long a lookup waits for memory, and then for its turn.
+const MAX_WAIT: Duration = Duration::from_secs(5);
 
 #[derive(Serialize, ToSchema)]
 pub struct StatefulNodes {
@@ -119,18 +125,24 @@ pub async fn lookup(
             .collect::<Result<_, _>>()?,
         limit: limit as u32 + 1,
     };
+    let estimate = client_memory::global()
+        .reserve_within(Use::Reply, limit * ESTIMATED_ROW_BYTES, MAX_WAIT)
+        .await?;
+    let turn = tokio::time::timeout(MAX_WAIT, api.lookups.acquire()).await;
+    let _turn = turn.map_err(|_| busy("too many lookups are running"))?;
     let Response::Lookup(columns, rows) = api.request(&usage, LOOKUP, request).await? else {
         unreachable!("a response matches its request");
     };
     let state = KeyState {
-        rows: rows
-            .iter()
-            .take(limit)
-            .map(|row| json_row(&columns, row))
-            .collect(),
         truncated: rows.len() > limit,
+        rows: rows
+            .into_iter()
+            .take(limit)
+            .map(|row| json_row(&columns, &row))
+            .collect(),
     };
     let json = serde_json::to_vec(&state).expect("a response is valid JSON");
+    drop(estimate);
     let headers = [
         (CACHE_CONTROL, "no-cache"),
         (CONTENT_TYPE, "application/json"),

@@ -85,6 +85,11 @@ impl Entry {
 
 impl Sources {
     pub fn new(plan: &Plan, config: &ConnectorConfig, reactor: &Reactor) -> Self {
+        let topics = plan.sources().map(|(_, source)| match &source.connector {
+            SourceConnector::Datagen(_) => 0,
+            SourceConnector::Kafka(options) => options.table.topics.len(),
+        });
+        let decompressed_bytes = config.decompressed_bytes / topics.sum::<usize>().max(1);
         let mut entries = Vec::new();
         for (index, node) in plan.nodes.iter().enumerate() {
             let Operation::Source(source) = &node.operation else {
@@ -111,6 +116,7 @@ impl Sources {
                             topic,
                             options,
                             node.columns.len(),
+                            decompressed_bytes,
                             config,
                             reactor,
                         )));

@@ -95,6 +95,7 @@ impl TopicReader {
         topic: &str,
         options: &KafkaSource,
         columns: usize,
+        decompressed_bytes: usize,
         config: &ConnectorConfig,
         reactor: &Reactor,
     ) -> Self {
@@ -104,7 +105,12 @@ impl TopicReader {
             topic_id: 0,
             options: options.clone(),
             key_groups: config.key_groups,
-            consumer: Consumer::new(client.clone(), topic, isolation(options)),
+            consumer: Consumer::new(
+                client.clone(),
+                topic,
+                isolation(options),
+                decompressed_bytes,
+            ),
             client,
             decoder: RecordDecoder::new(
                 &options.table,
