@@ -83,6 +83,7 @@ impl World {
             id: "1".into(),
             outdated: (0..=ordinal).map(|it| format!("w-{it}")).collect(),
             draining: [format!("w-{ordinal}")].into(),
+            ..WorkerRollout::default()
         });
         self.terminate_worker(self.kind.schedulers + ordinal);
     }

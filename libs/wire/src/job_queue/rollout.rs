@@ -15,6 +15,10 @@ pub struct WorkerRollout {
     pub outdated: BTreeSet<String>,
     /// The workers that restart next, and get no new jobs.
     pub draining: BTreeSet<String>,
+    /// The workers with jobs whose pods were just OOM-killed, also outside a rollout. The leader
+    /// names that in the jobs' messages, and does not report this field back.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub oom_killed: BTreeSet<String>,
 }
 
 impl WorkerRollout {

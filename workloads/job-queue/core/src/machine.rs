@@ -3,7 +3,7 @@
 //! Every placement, lease and usage record is part of such a batch. A deposed leader's plan names an older epoch, so all members
 //! reject it when they apply it. The machine knows nothing of jobs, so members of different releases cannot diverge.
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use prost::Message;
 use quorate_multi_raft_core::metadata::{Get, Machine};
 use quorate_multi_raft_core::{MIN_INDEX_JUMP, StateMachine, Txn, undecodable};
@@ -51,27 +51,36 @@ pub(crate) fn take_over() -> Bytes {
 
 /// The commands of a batch. Each raises the version's sequence by one.
 pub(crate) fn parts(
-    batch: &Batch,
+    batch: Batch,
     based_on: Version,
     max_bytes: usize,
-) -> impl Iterator<Item = Bytes> + use<> {
-    let mut rest = Bytes::from(batch.encode_to_vec());
-    (0..rest.len().div_ceil(max_bytes) as u32).map(move |index| {
-        let data = rest.split_to(rest.len().min(max_bytes));
-        let based_on = Some(Version {
-            sequence: based_on.sequence + u64::from(index),
-            ..based_on
-        });
-        Command {
-            kind: Some(Kind::Part(Part {
-                based_on,
-                data,
-                index,
-                last: rest.is_empty(),
-            })),
+) -> impl Iterator<Item = Bytes> {
+    let mut writes = batch.writes.into_iter();
+    let mut encoded = BytesMut::new();
+    (0_u32..).map_while(move |index| {
+        // Encoded batches concatenate to one, so a large batch is never in memory twice.
+        while encoded.len() <= max_bytes
+            && let Some(write) = writes.next()
+        {
+            let writes = vec![write];
+            Batch { writes }
+                .encode(&mut encoded)
+                .expect("the buffer grows");
         }
-        .encode_to_vec()
-        .into()
+        if encoded.is_empty() {
+            return None;
+        }
+        let part = Part {
+            based_on: Some(Version {
+                sequence: based_on.sequence + u64::from(index),
+                ..based_on
+            }),
+            data: encoded.split_to(encoded.len().min(max_bytes)).freeze(),
+            index,
+            last: encoded.is_empty(),
+        };
+        let kind = Some(Kind::Part(part));
+        Some(Command { kind }.encode_to_vec().into())
     })
 }
 
@@ -175,16 +184,16 @@ fn apply_part(txn: &mut Txn<'_, '_>, part: Part) -> Result<(), StateError> {
         txn.put(part_key(part.index).as_bytes(), part.data);
         return Ok(());
     }
-    let mut parts = Vec::new();
+    let mut batch = Vec::new();
     for key in (0..part.index).map(part_key) {
-        parts.push(
-            txn.get(key.as_bytes())?
-                .ok_or_else(|| StateError::Corrupt(format!("{key} is missing")))?,
+        let data = txn.get(key.as_bytes())?;
+        batch.extend_from_slice(
+            &data.ok_or_else(|| StateError::Corrupt(format!("{key} is missing")))?,
         );
         txn.delete(key.as_bytes());
     }
-    parts.push(part.data);
-    for write in decode::<Batch>("the batch", parts.concat().into())?.writes {
+    batch.extend_from_slice(&part.data);
+    for write in decode::<Batch>("the batch", batch.into())?.writes {
         match write.operation {
             Some(Operation::Put(value)) => txn.put(write.key.as_bytes(), value),
             Some(Operation::DeleteUntil(end)) => delete_range(txn, &write.key, &end)?,

@@ -14,6 +14,8 @@ pub(crate) const MAX_MESSAGE_BYTES: usize = 16 << 20;
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Pings detect a scheduler that is paused or cut off.
 const PING_INTERVAL: Duration = Duration::from_secs(1);
+/// What a scheduler buffers of a response that it relays to a slow client.
+const STREAM_WINDOW: u32 = 64 << 10;
 
 pub(crate) type Sender = http2::SendRequest<Body>;
 
@@ -22,6 +24,7 @@ pub(crate) async fn handshake(conn: Conn) -> hyper::Result<Sender> {
     let mut builder = http2::Builder::new(TokioExecutor::new());
     builder
         .timer(TokioTimer::new())
+        .initial_stream_window_size(STREAM_WINDOW)
         .keep_alive_interval(PING_INTERVAL)
         .keep_alive_timeout(PING_INTERVAL);
     let (sender, connection) = builder.handshake(TokioIo::new(conn)).await?;

@@ -42,6 +42,35 @@ fn a_plan_names_the_jobs_at_risk_and_passes_an_unhealthy_worker() {
 }
 
 #[test]
+fn the_leader_is_told_of_a_recent_oom_kill_of_a_busy_worker() {
+    for (reason, age_seconds, is_told) in [
+        ("OOMKilled", 1, true),
+        ("OOMKilled", 60, false),
+        ("Error", 1, false),
+    ] {
+        let mut same = resource(kind(), &[1, 3], 1);
+        let (status, mut state) = running(kind(), &[1, 3]);
+        same["status"] = status;
+        report_workers(&mut state, &json!({ "worker-1": { "runningJobs": 2 } }));
+        let now = state.observed.members["a-job-0"].at;
+        let at = now - std::time::Duration::from_secs(age_seconds);
+        let end = json!({ "terminated": { "exitCode": 137, "reason": reason, "finishedAt": at } });
+        let containers =
+            json!([{ "name": "member", "ready": true, "restartCount": 1, "lastState": end }]);
+        for name in ["a-job-worker-0", "a-job-worker-1"] {
+            let status = state.observed.pods.get_mut(name).unwrap().status.as_mut();
+            status.unwrap().container_statuses =
+                serde_json::from_value(containers.clone()).unwrap();
+        }
+        let desired = kind().validate(&same, &env()).unwrap();
+        let actions = format!("{:?}", desired.decide(&state.observed, now).actions);
+        assert_eq!(actions.contains("oomKilled"), is_told, "{actions}");
+        assert_eq!(actions.contains("worker-1"), is_told, "{actions}");
+        assert!(!actions.contains("worker-0"), "{actions}");
+    }
+}
+
+#[test]
 fn workers_out_of_service_are_reported_while_the_resource_stays_ready() {
     let mut same = resource(kind(), &[1, 3], 1);
     let (status, mut state) = running(kind(), &[1, 3]);

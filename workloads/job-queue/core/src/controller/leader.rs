@@ -127,7 +127,7 @@ impl<R> Leader<R> {
 
     pub fn report(&mut self, out: &mut Effects<R>) {
         let report = self.state.report(self.version.epoch);
-        out.push(Effect::Output(Output::Report(Some(report))));
+        out.push(Effect::Output(Output::Report(Some(report.into()))));
     }
 
     /// Schedules, and starts the next commit unless one is in progress. All changes until then share one batch.
@@ -164,7 +164,7 @@ impl<R> Leader<R> {
         if let Some(error) = self.state.take_read_error() {
             return Err(error);
         }
-        let parts: VecDeque<_> = parts(&batch, self.version, self.max_part_bytes).collect();
+        let parts: VecDeque<_> = parts(batch, self.version, self.max_part_bytes).collect();
         if !parts.is_empty() || !self.replies.is_empty() {
             self.commit = Some(Commit {
                 parts,

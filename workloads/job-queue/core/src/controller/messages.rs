@@ -72,5 +72,5 @@ pub enum Output<R> {
     /// A batch was committed.
     Committed,
     /// The leader's figures, or `None` when it stops leading.
-    Report(Option<Report>),
+    Report(Option<Box<Report>>),
 }

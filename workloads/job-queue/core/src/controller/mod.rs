@@ -57,6 +57,7 @@ pub struct JobController<R> {
     /// The group's feature level.
     level: u32,
     token_key: [u8; 32],
+    max_unfinished_bytes: Option<usize>,
     max_part_bytes: usize,
     is_raft_leader: bool,
     is_disk_full: bool,
@@ -84,6 +85,7 @@ impl<R> JobController<R> {
             clocks: (wall_clock, now),
             level: COMMAND_LEVEL,
             token_key: [0; 32],
+            max_unfinished_bytes: None,
             max_part_bytes: MAX_PART_BYTES,
             is_raft_leader: false,
             is_disk_full: false,
@@ -96,6 +98,15 @@ impl<R> JobController<R> {
     #[must_use]
     pub fn with_token_key(self, token_key: [u8; 32]) -> Self {
         Self { token_key, ..self }
+    }
+
+    /// Sets the memory for the unfinished jobs of all tenants, beyond which submissions are refused.
+    #[must_use]
+    pub fn with_max_unfinished_bytes(self, bytes: usize) -> Self {
+        Self {
+            max_unfinished_bytes: Some(bytes),
+            ..self
+        }
     }
 
     /// Sets the size at which a batch is split into several Raft entries, for simulations.
@@ -173,6 +184,7 @@ impl<R> JobController<R> {
             return;
         };
         state.set_time(self.wall_clock(now));
+        state.limit_memory(self.max_unfinished_bytes);
         if !Arc::ptr_eq(state.policy(), &self.policy) {
             state.set_policy(self.policy.clone());
         }

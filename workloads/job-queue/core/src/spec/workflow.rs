@@ -1,8 +1,10 @@
 //! The spec of a workflow: a DAG of tasks.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
-use serde::{Deserialize, Serialize};
+use serde::de::{self, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Map, Value};
 use utoipa::ToSchema;
 
@@ -28,6 +30,7 @@ pub struct WorkflowSpec {
     #[serde(default)]
     pub name: String,
     /// The tasks, in any order.
+    #[serde(deserialize_with = "read_tasks")]
     pub tasks: Vec<TaskSpec>,
     /// Values that each task gets as `QUORATE_PARAM_NAME`.
     #[serde(default, skip_serializing_if = "is_default")]
@@ -45,6 +48,36 @@ pub struct WorkflowSpec {
     /// Earlier jobs and workflows that must finish before any task starts.
     #[serde(default, skip_serializing_if = "is_default")]
     pub after: Vec<Predecessor>,
+}
+
+/// Stops at the limit, because a task takes a hundred times the memory of its shortest text.
+fn read_tasks<'de, D: Deserializer<'de>>(input: D) -> std::result::Result<Vec<TaskSpec>, D::Error> {
+    struct Tasks;
+
+    impl<'de> Visitor<'de> for Tasks {
+        type Value = Vec<TaskSpec>;
+
+        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            f.write_str("a sequence")
+        }
+
+        fn visit_seq<A: SeqAccess<'de>>(
+            self,
+            mut items: A,
+        ) -> std::result::Result<Self::Value, A::Error> {
+            let mut tasks = Vec::new();
+            while let Some(task) = items.next_element()? {
+                if tasks.len() == MAX_WORKFLOW_JOBS {
+                    let message = format!("a workflow may have {MAX_WORKFLOW_JOBS} jobs");
+                    return Err(de::Error::custom(message));
+                }
+                tasks.push(task);
+            }
+            Ok(tasks)
+        }
+    }
+
+    input.deserialize_seq(Tasks)
 }
 
 /// The variable in which jobs get a parameter.

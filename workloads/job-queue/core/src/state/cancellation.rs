@@ -12,6 +12,21 @@ use super::State;
 use crate::api::{Caller, MAX_CANCELLED_IDS, Request, Verb};
 use crate::error::{Error, Result, require};
 
+/// A document takes over 10 KiB of memory, so the items of a larger set have only [`BRIEF_FIELDS`].
+const MAX_DOCUMENTS: usize = 1000;
+const BRIEF_FIELDS: [&str; 4] = ["id", "state", "stopping", "exitCode"];
+
+fn brief(document: &Value) -> Value {
+    let field = |name| Some((name, document.get(name).filter(|it| !it.is_null())?.clone()));
+    // Clients recognise a workflow by this field.
+    let tasks = document.get("tasks").map(|_| ("tasks", json!([])));
+    BRIEF_FIELDS
+        .into_iter()
+        .filter_map(field)
+        .chain(tasks)
+        .collect()
+}
+
 impl State {
     pub(super) fn cancel_ids(&mut self, caller: &Caller, mut ids: Vec<u64>) -> Result<Value> {
         require(
@@ -28,14 +43,17 @@ impl State {
     pub(super) fn cancel_all(&mut self, caller: &Caller, ids: Vec<u64>) -> Value {
         let mut items = Vec::new();
         let mut errors = Vec::new();
+        let is_brief = ids.len() > MAX_DOCUMENTS;
         for id in ids {
             match self.cancel(caller, id) {
+                Ok(document) if is_brief => items.push(brief(&document)),
                 Ok(document) => items.push(document),
                 Err(error) => errors.push(json!({ "id": id, "message": error.to_string() })),
             }
         }
         self.advance_after_cancelled_tasks();
-        json!({ "items": items, "errors": errors })
+        // `json!` would copy both lists.
+        Value::from_iter([("items", items), ("errors", errors)])
     }
 
     fn advance_after_cancelled_tasks(&mut self) {

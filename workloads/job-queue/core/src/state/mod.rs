@@ -26,6 +26,7 @@ mod index;
 mod jobs;
 mod launch;
 mod logs;
+mod memory;
 mod nodes;
 mod overview;
 mod pods;
@@ -84,6 +85,8 @@ pub struct State {
     archive: ArchiveStore,
     /// The memory that finished jobs may use. `None` without an archive.
     max_recent_bytes: Option<usize>,
+    /// The memory that unfinished jobs may need. `None` if only the tenants' limits apply.
+    max_unfinished_bytes: Option<usize>,
     /// Whether retention or archiving may have more to do.
     is_history_due: bool,
     archive_progress: Option<ArchiveProgress>,
@@ -112,6 +115,8 @@ pub struct State {
     changed_nodes: BTreeSet<String>,
     /// Workers that get no new jobs, because they have not called recently.
     silent_workers: BTreeSet<String>,
+    /// Workers whose pods were OOM-killed since their last call, as the operator reports.
+    oom_killed_workers: BTreeSet<String>,
     worker_health: BTreeMap<String, WorkerHealth>,
     /// The Secrets and volumes that each worker has reported.
     worker_mounts: BTreeMap<String, BTreeSet<String>>,

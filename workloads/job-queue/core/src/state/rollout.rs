@@ -13,7 +13,10 @@ pub(super) const ROLLOUT_MESSAGE: &str = "its worker was restarted by rollout ";
 
 impl State {
     /// Applies the operator's request.
-    pub fn set_rollout(&mut self, rollout: WorkerRollout) {
+    pub fn set_rollout(&mut self, mut rollout: WorkerRollout) {
+        let oom_killed = std::mem::take(&mut rollout.oom_killed).into_iter();
+        let registered = oom_killed.filter(|name| self.rows.workers.contains_key(name));
+        self.oom_killed_workers.extend(registered);
         self.rollout_received_at = self.now;
         let previous = std::mem::replace(&mut self.rollout, rollout);
         if previous.id != self.rollout.id {

@@ -101,6 +101,7 @@ impl State {
             is_draining: request.draining,
         };
         let has_changed = old != Some(&worker);
+        self.oom_killed_workers.remove(&name);
         if self.silent_workers.remove(&name) || has_changed {
             self.changed_rows.insert(RowKey::Worker(name.clone()));
             self.rows.workers.insert(name.clone(), worker);
@@ -192,8 +193,13 @@ impl State {
 
     /// Removes a worker whose processes are known to have stopped.
     pub fn expire_worker(&mut self, name: &str) {
+        let cause = if self.oom_killed_workers.remove(name) {
+            ", because its pod was OOMKilled; set the jobs' memory, or raise the pool's memory limit"
+        } else {
+            ""
+        };
         for id in self.ranks_on(name).map(|(id, ..)| id).collect::<Vec<_>>() {
-            let exit = Exit::interrupted(format!("{EXPIRY_MESSAGE}{name} expired"));
+            let exit = Exit::interrupted(format!("{EXPIRY_MESSAGE}{name} expired{cause}"));
             self.end_rank(id, exit, true);
         }
         self.rows.workers.remove(name);

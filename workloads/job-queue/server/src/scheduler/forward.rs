@@ -17,7 +17,7 @@ use quorate_server_base::http::admission::{Admission, ConnectionUsage};
 use quorate_server_base::http::body;
 use quorate_server_base::http::problem::ApiError;
 use quorate_server_base::trace::{self, Span, SpanKind};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, Semaphore};
 
 use super::handle::Handle;
 use super::problems::problem;
@@ -28,7 +28,6 @@ use crate::transport::{Sender, handshake};
 const RETRY_TIMEOUT: Duration = Duration::from_secs(4);
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 const MAX_PENDING_REQUESTS: usize = 2048;
-const MAX_PENDING_BYTES: usize = 64 << 20;
 
 pub(super) struct Forwarder {
     handle: Arc<Handle>,
@@ -45,7 +44,7 @@ impl Forwarder {
             handle,
             name,
             peers,
-            admission: Admission::new(MAX_PENDING_REQUESTS, MAX_PENDING_BYTES),
+            admission: Admission::new(MAX_PENDING_REQUESTS, Semaphore::MAX_PERMITS),
             connection: Mutex::default(),
         })
     }
@@ -154,10 +153,10 @@ pub(super) async fn to_leader(
     } else {
         MAX_BODY_BYTES
     };
-    let mut admitted =
-        forwarder
-            .admission
-            .admit(&usage, &parts.headers, limit, "body", BODY_LIMIT_NAME)?;
+    let mut admitted = forwarder
+        .admission
+        .admit(&usage, &parts.headers, limit, "body", BODY_LIMIT_NAME)
+        .await?;
     let content = body::read(content, BODY_TIMEOUT, MAX_BODY_BYTES, BODY_LIMIT_NAME).await?;
     admitted.shrink(content.len());
     let (started, mut failure) = (Instant::now(), Error::NotLeader);

@@ -18,16 +18,18 @@ use quorate_server_base::http::route_table::RouteTable;
 use super::files::{self, FileStore};
 use super::forward::{Forwarder, to_leader};
 use super::handle::Handle;
-use super::handlers;
 use super::problems::problem;
 use super::tokens::{CHALLENGE, Role};
+use super::{admission, handlers};
 
 /// Every scheduler serves files and the OpenAPI document itself. The leader may be of another release.
 pub(super) fn table(forwarder: Option<Arc<Forwarder>>) -> RouteTable<Arc<Handle>> {
-    let mut api = handlers::routes();
-    if let Some(forwarder) = forwarder {
-        api = api.route_layer(from_fn_with_state(forwarder, to_leader));
-    }
+    let api = handlers::routes().route_layer(from_fn(admission::queue_heavy));
+    let api = match forwarder {
+        Some(forwarder) => api.route_layer(from_fn_with_state(forwarder, to_leader)),
+        None => api.route_layer(from_fn(admission::read_forwarded)),
+    };
+    let api = api.route_layer(from_fn(admission::reserve_reply));
     openapi::publish(
         "JobQueue",
         Security::Bearer,

@@ -1,12 +1,30 @@
-//! Divides a scheduler's memory budget. The rest is for unfinished jobs, Raft and file records.
+//! Divides a scheduler's memory budget.
+//!
+//! The share of unfinished jobs overlaps the others. Most of it is used only while one large batch
+//! is applied, and it includes that batch's part of the memtables.
 
 use quorate_rocks::RocksOptions;
+use quorate_server_base::client_memory::Limits;
 use quorate_server_base::memory_budget::MemoryBudget;
 
 /// The finished jobs in memory lengthen a takeover, so a larger budget adds none beyond this.
 const MAX_RECENT_BYTES: usize = 64 << 20;
 /// A larger memtable would only lengthen the flush before each compaction of the Raft log.
 const MAX_WRITE_BUFFER_BYTES: usize = 32 << 20;
+
+/// The share for requests includes the buffers of file uploads.
+pub(super) fn client_limits(budget: MemoryBudget) -> Limits {
+    Limits {
+        connections: budget.share(12),
+        requests: budget.share(16),
+        replies: budget.share(12),
+    }
+}
+
+/// The memory of all unfinished jobs, and of a batch that rewrites them.
+pub(super) fn unfinished_bytes(budget: MemoryBudget) -> usize {
+    budget.share(75)
+}
 
 /// The memory of the leader's most recently finished jobs. Older ones are only on disk.
 pub(super) fn recent_bytes(budget: MemoryBudget) -> usize {

@@ -1,5 +1,6 @@
 //! A scheduler process: the Raft member, the controller, and the listeners in front of it.
 
+mod admission;
 mod agents;
 mod csv;
 mod files;
@@ -35,6 +36,7 @@ use quorate_member_runtime::metadata::MetadataGroup;
 use quorate_member_runtime::volume::DEFAULT_RESERVE_BYTES;
 use quorate_member_runtime::{ClientListener, Member};
 use quorate_multi_raft::GroupAccess;
+use quorate_server_base::client_memory;
 use quorate_server_base::conn::ClientAuth;
 use quorate_server_base::fd_limit::FdLimit;
 use quorate_server_base::http::origin_policy::OriginPolicy;
@@ -55,6 +57,8 @@ const MAX_CONNECTIONS: usize = 4096;
 
 /// Runs until shutdown (`Ok`) or a fatal error.
 pub(crate) async fn run(member: Member, settings: &MemberSettings) -> anyhow::Result<()> {
+    let budget = settings.common.memory_budget();
+    client_memory::configure(memory::client_limits(budget));
     let data_dir = settings.data_dir.clone().unwrap_or_default();
     member.open_volume(&data_dir, DEFAULT_RESERVE_BYTES).await?;
     let client = member.bind_public("client", settings.client_port).await?;
@@ -70,7 +74,6 @@ pub(crate) async fn run(member: Member, settings: &MemberSettings) -> anyhow::Re
         .await
         .map_err(anyhow::Error::msg)
         .context("policy-file")?;
-    let budget = settings.common.memory_budget();
     let rocks = memory::rocks_options(budget);
     let mut group = MetadataGroup::<JobMachine>::start_with(&member, data_dir, peer, rocks).await?;
     let metrics = Metrics::new(&member.registry)?;
@@ -89,6 +92,7 @@ pub(crate) async fn run(member: Member, settings: &MemberSettings) -> anyhow::Re
         started.elapsed(),
         fastrand::u64(..),
     )
+    .with_max_unfinished_bytes(memory::unfinished_bytes(budget))
     .with_token_key(tokens::random_key()?);
     let shared = handle.clone();
     group.spawn_controller(
@@ -196,8 +200,8 @@ fn on_output(handle: &Arc<Handle>, output: Output<ReplyTo>) -> Option<Event<Repl
         Output::Reply(reply_to, result) => _ = reply_to.send(result),
         Output::Committed => handle.commits.send_replace(()),
         Output::Report(report) => {
-            handle.metrics.update(report.as_ref());
-            handle.report.send_replace(report);
+            handle.metrics.update(report.as_deref());
+            handle.report.send_replace(report.map(|it| *it));
         }
         Output::Load(loader) => _ = tokio::spawn(takeover::load(handle.clone(), loader)),
         Output::ReadFailed(error) => handle.group.read_failed(&error),

@@ -268,7 +268,8 @@ pub struct Cancellation {
 
 #[derive(ToSchema)]
 pub struct CancellationResult {
-    /// The jobs and workflows that are cancelled, or stopping.
+    /// The jobs and workflows that are cancelled, or stopping. In a set of over 1,000, each has only
+    /// `id`, `state`, and any `stopping` and `exitCode`. A workflow also has an empty `tasks`.
     items: Vec<CronRun>,
     errors: Vec<CancellationError>,
 }

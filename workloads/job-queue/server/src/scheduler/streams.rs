@@ -1,6 +1,5 @@
 //! Watches and followed logs. A stream reads again after each commit. It ends when the leader changes, and the client resumes it.
 
-use std::convert::Infallible;
 use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,10 +12,13 @@ use http::{HeaderName, header};
 use quorate_job_queue_core::api::{Caller, Filter, Request};
 use quorate_job_queue_core::error::Result;
 use quorate_job_queue_core::storage::{LogFrame, read_log, read_log_frames};
+use quorate_server_base::client_memory::{self, Use};
+use quorate_server_base::http::admission::Admission;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 use utoipa::ToSchema;
 
+use super::admission::{LARGE_REPLY_BYTES, SMALL_REPLY_BYTES};
 use super::handle::Handle;
 
 /// Bound how often a stream reads. Some documents change without a commit.
@@ -81,6 +83,13 @@ impl Cursor {
         MIN_INTERVAL.max(INTERVAL_PER_JOB * jobs as u32)
     }
 
+    fn estimated_bytes(&self) -> usize {
+        match self {
+            Self::Document(Request::GetJob(_) | Request::ExplainJob(_), _) => SMALL_REPLY_BYTES,
+            _ => LARGE_REPLY_BYTES,
+        }
+    }
+
     fn into_body(self, handle: Arc<Handle>, caller: Caller, first: Vec<u8>) -> Result<Body> {
         let permit = handle.stream_permit(&caller)?;
         let (stopped, mut commits) = (
@@ -97,19 +106,23 @@ impl Cursor {
                         sleep(cursor.min_interval()),
                         timeout(MAX_INTERVAL, commits.changed())
                     );
+                    let memory = client_memory::global();
+                    let reservation = memory.reserve(Use::Reply, cursor.estimated_bytes()).await;
                     let bytes = cursor.read(handle, caller).await.ok()?;
                     if !bytes.is_empty() {
                         commits.mark_changed();
-                        return Some((bytes, state));
+                        return Some((Admission::reserved_body(bytes.into(), reservation), state));
                     }
                 }
                 None
             },
         );
+        // The request's own reservation has covered the first read.
+        let reservation = client_memory::global().charge(Use::Reply, first.len());
         Ok(Body::from_stream(
-            stream::iter([first])
+            stream::iter([Admission::reserved_body(first.into(), reservation)])
                 .chain(rest.take_until(stopped))
-                .map(Ok::<_, Infallible>),
+                .flat_map(Body::into_data_stream),
         ))
     }
 }

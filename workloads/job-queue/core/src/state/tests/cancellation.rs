@@ -166,3 +166,17 @@ fn the_tasks_of_a_chain_are_cancelled_together_in_either_order() {
         );
     }
 }
+
+#[test]
+fn a_large_set_is_reported_without_its_documents() {
+    let mut fixture = Fixture::new();
+    let task = json!({ "name": "t", "items": Vec::from_iter(0..1001), "parallelism": 1 });
+    let workflow = fixture.workflow(None, json!([task])).unwrap();
+    let ids = fixture.state.workflow_jobs(workflow);
+    let last = ids[1000];
+    let result = fixture.call(Request::Cancel(ids)).unwrap();
+    assert_eq!(
+        result["items"][1000],
+        json!({ "id": last, "state": "Cancelled" })
+    );
+}

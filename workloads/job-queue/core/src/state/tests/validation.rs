@@ -231,3 +231,32 @@ fn a_tenant_may_have_128_mib_of_unfinished_specs() {
         Err(Error::LimitReached(_))
     ));
 }
+
+#[test]
+fn the_unfinished_jobs_of_all_tenants_must_fit_the_leaders_memory() {
+    let mut fixture = Fixture::new();
+    fixture.state.limit_memory(Some(50 << 10));
+    let tasks = |count| json!([{ "name": "t", "items": Vec::from_iter(0..count) }]);
+    let error = fixture.workflow(None, tasks(13)).unwrap_err();
+    assert!(error.to_string().contains("requests.memory"), "{error}");
+    assert_eq!(invalid_field(Err::<(), _>(error)).as_deref(), Some("tasks"));
+    let workflow = fixture.workflow(None, tasks(8)).unwrap();
+    let large = || submission(json!({ "env": { "A": "a".repeat(3000) } }));
+    let refusal = fixture.call_as(&tenant("b"), large());
+    assert!(
+        matches!(refusal, Err(Error::LimitReached(_))),
+        "{refusal:?}"
+    );
+    fixture.call(Request::Cancel(vec![workflow])).unwrap();
+    while !fixture.running().is_empty() {
+        fixture.exit(143, "");
+    }
+    fixture.call_as(&tenant("b"), large()).unwrap();
+}
+
+#[test]
+fn the_tasks_beyond_the_limit_of_a_workflow_are_not_parsed() {
+    let text = format!(r#"{{"tasks":[{}null]}}"#, "{},".repeat(50_001));
+    let error = serde_json::from_str::<crate::spec::WorkflowSpec>(&text).unwrap_err();
+    assert!(error.to_string().contains("may have 50000 jobs"), "{error}");
+}

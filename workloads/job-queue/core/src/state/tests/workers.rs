@@ -173,3 +173,26 @@ fn a_response_carries_about_2_mib_of_launches() {
     assert_eq!(assignments.len(), 80);
     assert_eq!(assignments.iter().flat_map(|it| &it.launch).count(), 64);
 }
+
+#[test]
+fn an_attempt_names_the_oom_kill_of_its_worker_unless_that_has_called_since() {
+    for has_called in [false, true] {
+        let mut fixture = Fixture::new();
+        let id = fixture.submit(json!({})).unwrap();
+        fixture.wait(0);
+        let node = fixture.job(id)["nodes"][0].as_str().unwrap().to_owned();
+        fixture
+            .state
+            .set_rollout(quorate_wire::job_queue::WorkerRollout {
+                oom_killed: [node.clone()].into(),
+                ..Default::default()
+            });
+        if has_called {
+            let (process, _) = fixture.running().remove(0);
+            fixture.report(process, proto::Report::default());
+        }
+        fixture.state.expire_worker(&node);
+        let message = fixture.job(id)["message"].to_string();
+        assert_eq!(message.contains("OOMKilled"), !has_called, "{message}");
+    }
+}

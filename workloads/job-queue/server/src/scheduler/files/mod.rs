@@ -13,6 +13,7 @@
 
 pub(super) mod backup;
 mod bucket;
+mod buffers;
 pub(super) mod bus_routes;
 mod directory;
 mod peers;

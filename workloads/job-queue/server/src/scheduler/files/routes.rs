@@ -19,6 +19,7 @@ use utoipa::{IntoParams, IntoResponses};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use super::buffers;
 use super::responses::{
     Result, content_length, file_response, request_chunks, unexpected_reply, until_stopped,
 };
@@ -105,10 +106,13 @@ async fn download(store: &FileStore, call: FileCall, query: Query) -> Result<Res
     let FileReply::Object(object) = store.peers.call(call).await? else {
         return Err(unexpected_reply());
     };
+    let length = object.blob.size.saturating_sub(offset);
+    // Opening the object may read its first chunk.
+    let first = buffers::for_chunk(length).await;
     let content = store.read(&object, offset).await?;
     Ok(file_response(
-        content,
-        object.blob.size.saturating_sub(offset),
+        buffers::reserved(content, length, first),
+        length,
         &store.peers.handle.stop,
     ))
 }

@@ -8,13 +8,15 @@ use anyhow::Context;
 use futures::stream::FuturesUnordered;
 use futures::{StreamExt, TryStreamExt};
 use http::StatusCode;
+use quorate_backup::Bucket;
 use quorate_job_queue_core::files::{FileCall, FileReply, Object, Upload, UploadClass, hex};
-use quorate_job_queue_files::chunks::{self, Chunks};
+use quorate_job_queue_files::chunks::{self, CHUNK_BYTES, Chunks};
 use quorate_multi_raft_core::BLOBS_DIR;
 use quorate_wire::{BackupLocation, Suffrage};
 use ring::digest::{SHA256, digest};
 
 use super::bucket::BucketStore;
+use super::buffers;
 use super::directory::{Directory, Volume};
 use super::peers::Peers;
 use super::responses::{Result, read_error, unavailable, unexpected_reply, write_error};
@@ -102,6 +104,7 @@ impl FileStore {
     }
 
     pub(super) async fn upload(self: &Arc<Self>, upload: Upload, content: Chunks) -> Result<()> {
+        let _buffers = buffers::for_upload(self.buffer_bytes(upload.blob.size)).await;
         let FileReply::Admitted(object, class) = self
             .peers
             .call(FileCall::BeginUpload(upload.clone(), self.prefix.clone()))
@@ -126,6 +129,14 @@ impl FileStore {
             .call(FileCall::CommitUpload(upload, object.name))
             .await
             .map(drop)
+    }
+
+    /// The most that an upload of this size buffers: a part, or a chunk for each of two peers.
+    fn buffer_bytes(&self, size: u64) -> usize {
+        match self.backend {
+            Backend::Bucket(_) => Bucket::part_bytes(size),
+            _ => 2 * size.min(CHUNK_BYTES as u64) as usize,
+        }
     }
 
     /// Writes content that [`chunks::verified`] checks.
