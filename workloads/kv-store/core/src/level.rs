@@ -12,5 +12,8 @@ pub const REPLICATED_RESTORE: u32 = 4;
 /// A range has a [fence](crate::api::Request::Fence), which a DynamoDB backfill raises.
 pub const FENCES: u32 = 5;
 
+/// A range resolves a large transaction in several commands.
+pub const STEPWISE_RESOLVE: u32 = 5;
+
 /// The highest level that this build supports.
 pub const LATEST: u32 = FENCES;

@@ -1,33 +1,27 @@
 //! The JSON bodies of requests and responses.
 //!
 //! Every attribute value is a JSON object, which is far larger as a [`Json`] than as text. So the
-//! size of a request's tree is limited, and pages of items are printed without a tree.
+//! listener counts a request's tree before it is built, and pages of items are printed without a tree.
 
 use std::collections::BTreeMap;
 
 use serde::Serialize;
 use serde_json::Value as Json;
 
-use crate::error::{Error, Result, require};
+use crate::error::{Error, Result};
 
-const MAX_TREE_BYTES: usize = 256 << 20;
 /// One node of a B-tree.
 const OBJECT_BYTES: usize = 640;
 const ARRAY_BYTES: usize = 128;
 const ELEMENT_BYTES: usize = 64;
 
 pub fn parse(body: &[u8]) -> Result<Json> {
-    let fits = body.len() <= MAX_TREE_BYTES / OBJECT_BYTES || tree_bytes(body) <= MAX_TREE_BYTES;
-    require!(
-        fits,
-        "The request has too many attribute values; send fewer items at once"
-    );
     serde_json::from_slice(body).map_err(Error::serialization)
 }
 
-/// Estimates the memory of the parsed body, without its strings.
-fn tree_bytes(body: &[u8]) -> usize {
-    let (mut bytes, mut is_in_string, mut total) = (body.iter(), false, 0);
+/// Estimates the memory that a request takes once it is parsed.
+pub fn parsed_bytes(body: &[u8]) -> usize {
+    let (mut bytes, mut is_in_string, mut total) = (body.iter(), false, body.len());
     while let Some(byte) = bytes.next() {
         match byte {
             b'"' => is_in_string = !is_in_string,

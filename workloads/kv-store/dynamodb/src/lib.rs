@@ -34,6 +34,7 @@ mod timers;
 mod value;
 mod write;
 
+pub use body::parsed_bytes;
 pub use catalog::Timing;
 pub use config::Config;
 pub use error::Error;

@@ -19,6 +19,7 @@ use quorate_kv_store_dynamodb::{
     http_response,
 };
 use quorate_server_base::auth::{Authenticator, DEFAULT_USER};
+use quorate_server_base::client_memory::{self, Reservation};
 use quorate_server_base::http::admission::{Admission, Admitted, ConnectionUsage};
 use quorate_server_base::http::body;
 use quorate_server_base::http::problem::{ApiError, method_not_allowed, no_such_path};
@@ -28,6 +29,7 @@ use quorate_server_base::trace;
 use crate::handle::Handle;
 use crate::http::{BODY_TIMEOUT, MAX_PENDING_BYTES};
 use crate::metrics::{Class, Protocol};
+use crate::parse_budget::ParseBudget;
 use crate::read_budget::{ReadBudget, ReadError};
 use crate::runtime::TokioRuntime;
 use crate::settings::MemberSettings;
@@ -40,6 +42,7 @@ struct Listener {
     node: Handle,
     access_keys: Option<Authenticator>,
     admission: Admission,
+    parses: ParseBudget,
     reads: ReadBudget,
 }
 
@@ -48,7 +51,8 @@ struct Received {
     call: Call,
     /// A read that exceeds its bound is parsed and run again.
     body: Bytes,
-    admitted: Admitted,
+    /// The memory of the body and of the call.
+    admitted: (Admitted, Reservation),
 }
 
 impl ReadError for Error {
@@ -107,6 +111,11 @@ pub fn routes(
         config,
     );
     let admission = Admission::new(settings.max_pending_requests, MAX_PENDING_BYTES);
+    let parses = ParseBudget::new(
+        client_memory::global().clone(),
+        settings.memory().parsed_request,
+        settings.request_timeout(),
+    );
     let router = Router::new()
         // DynamoDB answers `GET /`, and health checks rely on that.
         .route("/", post(serve).get(async || "healthy: KvStore"))
@@ -118,6 +127,7 @@ pub fn routes(
             node,
             access_keys,
             admission,
+            parses,
             reads,
         }));
     (router, dynamodb)
@@ -145,7 +155,7 @@ async fn serve(
     let (access, result, elapsed) = match listener.receive(&usage, &target, request).await {
         Ok(received) => {
             let (access, started) = (received.call.access(), Instant::now());
-            let result = listener.execute(&usage, &target, received).await;
+            let result = listener.execute(&target, received).await;
             (access, result, started.elapsed())
         }
         Err(error) => (Access::of_target(&target), Err(error), Duration::ZERO),
@@ -201,6 +211,7 @@ impl Listener {
         let mut admitted = self
             .admission
             .admit(usage, &head.headers, MAX_REQUEST_BYTES, "body", LIMIT_NAME)
+            .await
             .map_err(refusal)?;
         let body = body::read(body, BODY_TIMEOUT, MAX_REQUEST_BYTES, LIMIT_NAME)
             .await
@@ -209,16 +220,16 @@ impl Listener {
         if let Some(signature) = signature {
             signature.verify(&body)?;
         }
+        let parsed = self.parses.reserve(&body).await?;
         Ok(Received {
             call: Call::parse(target, &body, self.config)?,
             body,
-            admitted,
+            admitted: (admitted, parsed),
         })
     }
 
     async fn execute(
         &self,
-        usage: &ConnectionUsage,
         target: &str,
         Received {
             call,
@@ -226,7 +237,7 @@ impl Listener {
             admitted,
         }: Received,
     ) -> Result<Response, Error> {
-        let access = call.access();
+        let mut reserved = Reservation::default();
         let result = if let Some(max_bytes) = call.max_read_bytes() {
             let mut parsed = Some(call);
             let read = |bound| {
@@ -235,8 +246,11 @@ impl Listener {
                     .map_or_else(|| Call::parse(target, &body, self.config), Ok);
                 async move { self.dynamodb.execute(call?.within(bound)).await }
             };
-            self.reads.run(max_bytes, read).await
-        } else if access == Access::Write {
+            self.reads.run(max_bytes, read).await.map(|(json, memory)| {
+                reserved = memory;
+                json
+            })
+        } else if call.access() == Access::Write {
             drop(body);
             let dynamodb = self.dynamodb.clone();
             let work = async move {
@@ -252,16 +266,11 @@ impl Listener {
         };
         match result {
             Err(error) if error.is_server_fault() => Err(error),
-            // Throttling this response would make the SDK repeat a write that took effect.
-            Ok(body) if access == Access::Write => Ok(http_response(Ok(body)).map(Body::from)),
-            result => {
-                let (head, bytes) = http_response(result).into_parts();
-                let body = self
-                    .admission
-                    .response_body(usage, bytes.into())
-                    .map_err(refusal)?;
-                Ok(Response::from_parts(head, body))
-            }
+            // The response is never throttled, or the SDK would repeat a write that took effect.
+            result => Ok(http_response(result).map(|mut json| {
+                json.shrink_to_fit();
+                Admission::reserved_body(json.into(), reserved)
+            })),
         }
     }
 }

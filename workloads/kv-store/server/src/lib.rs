@@ -14,6 +14,7 @@ mod member;
 mod memory;
 mod metrics;
 mod node_metrics;
+mod parse_budget;
 mod range_list;
 mod read_budget;
 mod restore;

@@ -15,6 +15,7 @@ use quorate_multi_raft::{EventLoop, Fatal, GroupStatusSource};
 use quorate_multi_raft_core::Request;
 use quorate_multi_raft_core::metadata::GROUP;
 use quorate_server_base::auth::Authenticator;
+use quorate_server_base::client_memory;
 use quorate_server_base::health::Heartbeat;
 use quorate_server_base::required_task::required;
 use quorate_store::StateError;
@@ -51,6 +52,7 @@ const LIVENESS_INTERVAL: Duration = Duration::from_secs(1);
 /// Runs the member until shutdown (`Ok`) or a fatal error.
 pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     let member = Member::start(KIND, &settings.common)?;
+    client_memory::configure(settings.memory().clients);
     let volume = member
         .open_volume(&settings.data_dir, settings.free_space_reserve_bytes)
         .await?;
@@ -144,7 +146,7 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     let dynamodb_port = member
         .bind_public("dynamodb", settings.dynamodb_port)
         .await?;
-    let reads = ReadBudget::new(settings.request_timeout());
+    let reads = ReadBudget::new(client_memory::global().clone(), settings.request_timeout());
     let routes = http::routes(handle.clone(), http_config(&settings, reads.clone()));
     member.serve_clients(ClientListener::new(
         client_port,

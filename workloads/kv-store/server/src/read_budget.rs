@@ -1,31 +1,23 @@
 //! Admission of reads by the size of their results, which is unknown until they have run.
 //!
-//! A read never holds more than it has reserved. It reserves its largest possible result if that
-//! is free at once. Otherwise it runs with a small bound, and only if its result is larger does it
-//! queue for memory and run again. So small reads never wait, even while others are stuck on an
-//! unavailable range.
+//! A read never holds more than it has reserved of the memory for replies. It first runs with what
+//! is spare at once, or with a small bound. Only if its result is larger does it queue for memory
+//! and run again. So small reads never wait, even while others are stuck on an unavailable range.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_kv_store_core::api::Error;
-use tokio::sync::Semaphore;
+use quorate_server_base::client_memory::{ClientMemory, Exhausted, Reservation, SMALL_BYTES, Use};
 
-/// The size of each of the two pools.
-const POOL_BYTES: usize = 32 << 20;
 /// The result that an admitted request may have without a reservation.
 const FREE_BYTES: usize = 32 << 10;
 /// The factor between a read's successive bounds.
 const GROWTH: usize = 16;
 
-/// The memory for a member's reads in progress; clones share it. A finished response counts
-/// against its listener's budget instead.
+/// Runs a member's reads within its memory for replies.
 #[derive(Clone)]
 pub struct ReadBudget {
-    /// For reads that may turn out to be small.
-    speculative: Arc<Semaphore>,
-    /// For reads that have exceeded a bound.
-    large: Arc<Semaphore>,
+    memory: ClientMemory,
     max_wait: Duration,
 }
 
@@ -42,41 +34,45 @@ impl ReadError for Error {
 }
 
 impl ReadBudget {
-    pub fn new(max_wait: Duration) -> Self {
-        Self {
-            speculative: Arc::new(Semaphore::new(POOL_BYTES)),
-            large: Arc::new(Semaphore::new(POOL_BYTES)),
-            max_wait,
-        }
+    pub fn new(memory: ClientMemory, max_wait: Duration) -> Self {
+        Self { memory, max_wait }
     }
 
     /// Runs a read that needs at most `max_bytes`. `read` gets its bound, or `None` if all of that
-    /// is reserved. The caller must encode the result before its next `await`.
+    /// is reserved. The reservation that is returned with the result is for the response.
     pub async fn run<T, E: ReadError, F: Future<Output = Result<T, E>>>(
         &self,
         max_bytes: usize,
         mut read: impl FnMut(Option<usize>) -> F,
-    ) -> Result<T, E> {
-        assert!(max_bytes <= POOL_BYTES, "every read fits a pool");
-        if let Ok(_reserved) = self.speculative.try_acquire_many(max_bytes as u32) {
-            return read(None).await;
-        }
-        let mut bound = FREE_BYTES;
-        let mut reserved = None;
+    ) -> Result<(T, Reservation), E> {
+        let mut reserved = self.reserve_spare(max_bytes);
         loop {
+            let bound = reserved.bytes().max(FREE_BYTES);
             match read((bound < max_bytes).then_some(bound)).await {
                 Err(error) if error.is_over_bound() && bound < max_bytes => {}
-                result => return result,
+                result => return Ok((result?, reserved)),
             }
             // Reads that waited while they hold memory could deadlock.
-            drop(reserved.take());
-            bound = max_bytes.min(bound * GROWTH);
-            let turn = tokio::time::timeout(self.max_wait, self.large.acquire_many(bound as u32));
-            let Ok(permit) = turn.await else {
-                return Err(Error::Busy("large reads fill the member's memory".into()).into());
-            };
-            reserved = Some(permit.expect("the pool is never closed"));
+            reserved.shrink_to(0);
+            let bytes = max_bytes.min(bound * GROWTH);
+            let turn = tokio::time::timeout(self.max_wait, self.memory.reserve(Use::Reply, bytes));
+            let busy = |_| Error::Busy(Exhausted(Use::Reply).to_string());
+            reserved = turn.await.map_err(busy)?;
         }
+    }
+
+    /// Reserves for a read that may turn out to be small. Such reads leave a quarter of the memory
+    /// to those that are known to be large.
+    fn reserve_spare(&self, max_bytes: usize) -> Reservation {
+        let kept = self.memory.limit(Use::Reply) / 4;
+        let spare = self.memory.available(Use::Reply).saturating_sub(kept);
+        let bytes = max_bytes.min(spare / 2);
+        if bytes > SMALL_BYTES
+            && let Ok(reserved) = self.memory.try_reserve(Use::Reply, bytes)
+        {
+            return reserved;
+        }
+        self.memory.charge(Use::Reply, 0)
     }
 }
 
@@ -86,10 +82,21 @@ mod tests {
 
     use futures::FutureExt;
     use futures::future::{join_all, pending};
+    use quorate_server_base::client_memory::Limits;
 
     use super::*;
 
     const MAX_BYTES: usize = 16 << 20;
+    const POOL_BYTES: usize = 48 << 20;
+
+    fn budget(max_wait: Duration) -> ReadBudget {
+        let limits = Limits {
+            connections: 0,
+            requests: 0,
+            replies: POOL_BYTES,
+        };
+        ReadBudget::new(ClientMemory::new(limits), max_wait)
+    }
 
     fn fits(size: usize, bound: Option<usize>) -> Result<(), Error> {
         if bound.is_some_and(|bound| size > bound) {
@@ -98,9 +105,14 @@ mod tests {
         Ok(())
     }
 
+    async fn read(budget: &ReadBudget, size: usize) -> Result<Reservation, Error> {
+        let read = move |bound| async move { fits(size, bound) };
+        Ok(budget.run(MAX_BYTES, read).await?.1)
+    }
+
     #[tokio::test]
     async fn many_large_reads_take_turns_within_the_budget() {
-        let budget = ReadBudget::new(Duration::from_secs(3600));
+        let budget = &budget(Duration::from_secs(3600));
         let (held, peak) = (&Cell::new(0), &Cell::new(0));
         let read = |bound| async move {
             fits(MAX_BYTES, bound)?;
@@ -110,24 +122,29 @@ mod tests {
             held.set(held.get() - MAX_BYTES);
             Ok::<_, Error>(())
         };
-        let results = join_all((0..25).map(|_| budget.run(MAX_BYTES, read))).await;
-        assert!(results.iter().all(Result::is_ok));
-        assert!(peak.get() <= 2 * POOL_BYTES, "{}", peak.get());
+        let run = |_| budget.run(MAX_BYTES, read).map(|it| it.is_ok());
+        assert!(!join_all((0..25).map(run)).await.contains(&false));
+        assert!(peak.get() <= POOL_BYTES, "{}", peak.get());
     }
 
     #[tokio::test]
-    async fn stuck_reads_refuse_a_large_read_but_not_a_small_one() {
-        let budget = ReadBudget::new(Duration::ZERO);
-        let never = |bound| async move {
-            fits(MAX_BYTES, bound)?;
-            pending::<Result<(), Error>>().await
-        };
-        let mut stuck = Box::pin(join_all((0..4).map(|_| budget.run(MAX_BYTES, never))));
+    async fn unsent_responses_refuse_a_large_read_but_not_a_small_one() {
+        let budget = budget(Duration::ZERO);
+        let unsent = join_all((0..2).map(|_| read(&budget, MAX_BYTES))).await;
+        assert!(unsent.iter().all(Result::is_ok));
+        assert!(read(&budget, FREE_BYTES).await.is_ok());
+        let refused = read(&budget, MAX_BYTES).await;
+        assert!(matches!(refused, Err(Error::Busy(_))));
+        drop(unsent);
+        assert!(read(&budget, MAX_BYTES).await.is_ok());
+    }
+
+    #[tokio::test]
+    async fn reads_that_are_stuck_on_an_unavailable_range_leave_memory_for_others() {
+        let budget = budget(Duration::ZERO);
+        let never = |_| pending::<Result<(), Error>>();
+        let mut stuck = Box::pin(join_all((0..25).map(|_| budget.run(MAX_BYTES, never))));
         assert!((&mut stuck).now_or_never().is_none());
-        let read = |size| budget.run(MAX_BYTES, move |bound| async move { fits(size, bound) });
-        assert_eq!(read(FREE_BYTES).await, Ok(()));
-        assert!(matches!(read(FREE_BYTES + 1).await, Err(Error::Busy(_))));
-        drop(stuck);
-        assert_eq!(read(MAX_BYTES).await, Ok(()));
+        assert!(read(&budget, 4 << 20).await.is_ok());
     }
 }

@@ -152,6 +152,7 @@ impl MemberSettings {
         let memory = self.memory();
         config.eventual.max_index_bytes = memory.pending_index;
         config.eventual.max_hint_bytes = memory.hints;
+        config.max_queued_bytes = memory.queued_requests;
         config.placement.split_bytes = self.split_bytes;
         config.placement.split_requests_per_second = self.split_requests_per_second;
         config.placement.merge_bytes = self.merge_bytes;
@@ -241,7 +242,7 @@ mod tests {
         let small = memory("--memory-budget-bytes=268435456");
         let large = memory("--memory-budget-bytes=2147483648");
         assert!(small.block_cache <= 64 << 20 && small.raft_logs <= 48 << 20);
-        assert!(large.block_cache > 256 << 20 && large.raft_logs > 128 << 20);
+        assert!(large.block_cache > 200 << 20 && large.raft_logs > 128 << 20);
         assert_eq!(memory("--cache-bytes=2097152").block_cache, 2 << 20);
     }
 

@@ -1,21 +1,26 @@
 //! A range's part in two-phase commit: intents and transaction records.
 
 use bytes::Bytes;
+use prost::Message;
 
 use super::layout::{Result, Space, encode, transaction_key};
 use super::request::{Decide, Prepare};
 use super::response::{Decided, Outcome, Prepared};
 use super::state::{Commit, Intent, TransactionId, TransactionRecord};
 use super::writer::{Checked, RangeWriter};
+use crate::level;
 use crate::planted::planted;
+
+/// One request resolves no further intent once it has replaced and written this much.
+const MAX_RESOLVED_BYTES: usize = 4 << 20;
 
 impl RangeWriter<'_, '_, '_> {
     pub fn prepare(&mut self, prepare: Prepare) -> Result<Outcome> {
         let mut operations = prepare.batch.operations;
         let count = operations.partition_point(|op| op.key < self.state.descriptor.end);
         operations.truncate(count);
-        let records = match self.check(&operations)? {
-            Checked::Passed(records) => records,
+        let mut records = match self.check(&operations)? {
+            Checked::Passed(records) => records.into_iter(),
             Checked::Refused(outcome) => return Ok(outcome),
         };
         self.state.version += 1;
@@ -23,8 +28,9 @@ impl RangeWriter<'_, '_, '_> {
             version: self.state.version,
             backup_epoch: self.state.backup_epoch,
         };
-        for (operation, old) in operations.into_iter().zip(records) {
+        for operation in operations {
             let key = operation.key;
+            let old = records.next().map_or_else(|| self.record(&key), Ok)?;
             let intent = Intent {
                 transaction: prepare.transaction.clone(),
                 write: operation.mutation.map(|mutation| {
@@ -75,7 +81,8 @@ impl RangeWriter<'_, '_, '_> {
         })
     }
 
-    /// Returns how many of the keys are in this range.
+    /// Returns how many of the leading keys are done. The others are in later ranges, or need
+    /// another request.
     pub fn resolve(
         &mut self,
         id: &TransactionId,
@@ -83,7 +90,11 @@ impl RangeWriter<'_, '_, '_> {
         keys: &[Bytes],
     ) -> Result<u32> {
         let count = keys.partition_point(|key| *key < self.state.descriptor.end);
-        for key in &keys[..count] {
+        let mut bytes = 0;
+        for (done, key) in (0..).zip(&keys[..count]) {
+            if bytes >= MAX_RESOLVED_BYTES && self.txn.level() >= level::STEPWISE_RESOLVE {
+                return Ok(done);
+            }
             let Some(intent) = self.intent(key)?.filter(|intent| intent.transaction == *id) else {
                 continue;
             };
@@ -98,7 +109,10 @@ impl RangeWriter<'_, '_, '_> {
             self.state.version = self.state.version.max(commit.version);
             if let Some(mut record) = intent.write {
                 record.version = commit.version;
-                self.commit(key, self.record(key)?, record, commit.backup_epoch)?;
+                let old = self.record(key)?;
+                // A running backup keeps a copy of the old record.
+                bytes += record.encoded_len() + old.as_ref().map_or(0, Message::encoded_len);
+                self.commit(key, old, record, commit.backup_epoch)?;
             }
         }
         Ok(count as u32)

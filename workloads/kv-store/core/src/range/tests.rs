@@ -1,7 +1,7 @@
 use bytes::Bytes;
 use proptest::prelude::*;
 use quorate_multi_raft_core::StateMachine;
-use quorate_multi_raft_core::conformance::apply_command;
+use quorate_multi_raft_core::conformance::{apply_command, raise_level};
 use quorate_store::StateError;
 
 use super::dedup::{MIN_ORIGINS, ORIGIN_LIFETIME_MS};
@@ -426,5 +426,55 @@ fn fences_wait_for_their_feature_level() {
     ] {
         let level = RangeMachine.required_level(&Command::single(op, 0));
         assert_eq!(level.unwrap() == crate::level::FENCES, is_new);
+    }
+}
+
+#[test]
+fn a_large_transaction_is_resolved_in_steps_once_all_replicas_do_that() {
+    for (level, expected) in [
+        (crate::level::REPLICATED_RESTORE, 10),
+        (crate::level::STEPWISE_RESOLVE, 4),
+    ] {
+        let ranges = TestRanges::split_at(&[]);
+        let large =
+            |letter: &str| batch((0..10).map(|it| put(&it.to_string(), letter.repeat(600_000))));
+        ranges.call(Op::Write(large("a")));
+        let keys = Vec::from_iter((0..10).map(|it| key(&it.to_string())));
+        let transaction = TransactionId {
+            primary: key("0"),
+            nonce: 1,
+        };
+        let Outcome::Prepared(prepared) = ranges.call(Op::Prepare(Prepare {
+            transaction: transaction.clone(),
+            batch: large("b"),
+            extra_timeouts: 0,
+            all_keys: keys.clone(),
+        })) else {
+            panic!("no key is locked");
+        };
+        raise_level(&RangeMachine, &ranges.store, FIRST, level);
+        let commit = Some(prepared.commit);
+        let Outcome::Decided(decided) = ranges.call(Op::Decide(Decide {
+            transaction: transaction.clone(),
+            commit,
+        })) else {
+            panic!("the transaction has a record");
+        };
+        assert_eq!(decided.resolved, expected);
+        assert_eq!(ranges.count(Space::Intent), u64::from(10 - expected));
+        let mut done = expected as usize;
+        while done < keys.len() {
+            let Outcome::Count(count) = ranges.call(Op::Resolve(Resolve {
+                transaction: transaction.clone(),
+                commit,
+                keys: keys[done..].to_vec(),
+            })) else {
+                panic!("the keys are in the range");
+            };
+            assert!((1..=expected).contains(&count));
+            done += count as usize;
+        }
+        assert_eq!(ranges.record("9").unwrap().value.unwrap()[0], b'b');
+        ranges.assert_counters();
     }
 }

@@ -18,6 +18,9 @@ use crate::changelog::{self, Changelog};
 use crate::keys;
 use crate::planted::planted;
 
+/// A check keeps the records that it has read up to this size. The others are read again.
+const MAX_CHECKED_BYTES: usize = 4 << 20;
+
 /// A range during the apply of one command.
 pub(super) struct RangeWriter<'t, 'a, 'b> {
     pub txn: &'t mut Txn<'a, 'b>,
@@ -28,7 +31,7 @@ pub(super) struct RangeWriter<'t, 'a, 'b> {
 
 /// Whether a batch may proceed. A refusal is a response, whereas an error is a storage failure.
 pub(super) enum Checked {
-    /// The current record of each key.
+    /// The current record of each of the leading keys.
     Passed(Vec<Option<Record>>),
     Refused(Outcome),
 }
@@ -63,7 +66,12 @@ impl RangeWriter<'_, '_, '_> {
     }
 
     pub fn delete_rows(&mut self, start: &[u8], end: &[u8]) -> Result<()> {
-        for (row, _) in self.rows(start, end, usize::MAX)? {
+        let mut rows = Vec::new();
+        self.txn.scan(start, Some(end), &mut |row, _| {
+            rows.push(Bytes::copy_from_slice(row));
+            true
+        })?;
+        for row in rows {
             self.txn.delete(&row);
         }
         Ok(())
@@ -79,14 +87,15 @@ impl RangeWriter<'_, '_, '_> {
         {
             return Ok(Outcome::SpansRanges(()));
         }
-        let records = match self.check(&operations)? {
-            Checked::Passed(records) => records,
+        let mut records = match self.check(&operations)? {
+            Checked::Passed(records) => records.into_iter(),
             Checked::Refused(outcome) => return Ok(outcome),
         };
         self.state.version += 1;
         // Each append advances the counter further.
         let version = self.state.version;
-        for (Operation { key, mutation, .. }, old) in operations.into_iter().zip(records) {
+        for Operation { key, mutation, .. } in operations {
+            let old = records.next().map_or_else(|| self.record(&key), Ok)?;
             if let Some(mutation) = mutation {
                 let new = Record {
                     version,
@@ -104,6 +113,7 @@ impl RangeWriter<'_, '_, '_> {
             return Ok(Checked::Refused(Outcome::Rejected(())));
         }
         let mut records = Vec::with_capacity(operations.len());
+        let mut bytes = 0;
         for (index, operation) in (0..).zip(operations) {
             if self.intent(&operation.key)?.is_some() {
                 return Ok(Checked::Refused(Outcome::Locked(operation.key.clone())));
@@ -123,7 +133,10 @@ impl RangeWriter<'_, '_, '_> {
                     ConditionFailed { index, version },
                 )));
             }
-            records.push(record);
+            bytes += record.as_ref().map_or(0, Message::encoded_len);
+            if bytes <= MAX_CHECKED_BYTES {
+                records.push(record);
+            }
         }
         Ok(Checked::Passed(records))
     }

@@ -22,7 +22,7 @@ use super::keys::VERSION;
 use super::options::{Consistency, expires_at_ms, refuse_entity_tags};
 use super::problems::problem;
 use super::table::Table;
-use super::{Api, context};
+use super::{Api, context, json};
 use crate::metrics::Class;
 
 /// The size of the core's largest batch in base64, and the limit's name in errors.
@@ -169,11 +169,11 @@ pub async fn read(
     let response = api
         .read(class, api::MAX_READ_MEMORY_BYTES, Request::GetMany(keys))
         .await;
-    let api::Response::Items(items) = response.map_err(problem)? else {
+    let (api::Response::Items(items), reserved) = response.map_err(problem)? else {
         unreachable!("a multi-key read returns items");
     };
     let entries = items.into_iter().flatten().map(Entry::from).collect();
-    api.json(&usage, &ReadResponse { entries })
+    Ok(json(&ReadResponse { entries }, reserved))
 }
 
 fn table<'a>(api: &'a Api, uri: &Uri) -> Result<Table<'a>, ApiError> {

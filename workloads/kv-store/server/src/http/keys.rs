@@ -9,7 +9,7 @@ use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri};
 use quorate_kv_store_core::api::{self, ABSENT, Batch, EventualWrite, Operation, Request};
-use quorate_server_base::http::admission::ConnectionUsage;
+use quorate_server_base::http::admission::{Admission, ConnectionUsage};
 use quorate_server_base::http::keys::key;
 use quorate_server_base::http::openapi::RawBytes;
 use quorate_server_base::http::parameters::Parameters;
@@ -68,11 +68,11 @@ pub async fn get(
     let table = Table::of(&parameters, &api.config.tables)?;
     let key = table.key(&key(&uri, KEY_PREFIX, MAX_KEY_BYTES)?);
     let (level, class) = read_level(&parameters, api.config.replication_factor)?;
-    let _admitted = api.admit(&usage, class)?;
+    let _admitted = api.admit(&usage, class).await?;
     let response = api
         .read(class, api::MAX_VALUE_BYTES, Request::Get { key, level })
         .await;
-    let api::Response::Item { item, context, .. } = response.map_err(problem)? else {
+    let (api::Response::Item { item, context, .. }, reserved) = response.map_err(problem)? else {
         unreachable!("a get returns an item");
     };
     let mut headers = HeaderMap::new();
@@ -99,7 +99,7 @@ pub async fn get(
         CONTENT_TYPE,
         HeaderValue::from_static("application/octet-stream"),
     );
-    let mut response = Response::new(api.admission.response_body(&usage, item.value)?);
+    let mut response = Response::new(Admission::reserved_body(item.value, reserved));
     *response.headers_mut() = headers;
     Ok(response)
 }
@@ -200,7 +200,7 @@ async fn write(
                 .await?;
             (admitted, Some(value))
         }
-        None => (api.admit(usage, class)?, None),
+        None => (api.admit(usage, class).await?, None),
     };
     let expires_at_ms = expires_at_ms(ttl, "ttl")?;
     let request = if consistency == Consistency::Strong {

@@ -25,6 +25,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use quorate_kv_store_core::api::{self, Error, Request};
 use quorate_kv_store_core::keys::Class as KeyClass;
+use quorate_server_base::client_memory::Reservation;
 use quorate_server_base::http::admission::{Admission, Admitted, ConnectionUsage};
 use quorate_server_base::http::body;
 use quorate_server_base::http::openapi::{self, Security};
@@ -38,7 +39,7 @@ use crate::metrics::Class;
 use crate::read_budget::ReadBudget;
 use store::Store;
 
-/// The total size of the request bodies in flight, and separately of the large responses.
+/// The total size of a port's request bodies in flight, however much memory the member has.
 pub const MAX_PENDING_BYTES: usize = 128 << 20;
 /// How long a client may take to send a body.
 pub const BODY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -68,8 +69,8 @@ pub struct Api {
 
 impl Api {
     /// Admits a request that has no body.
-    fn admit(&self, usage: &ConnectionUsage, class: Class) -> Result<Admitted, ApiError> {
-        self.reserve(usage, class, &HeaderMap::new(), (0, ""))
+    async fn admit(&self, usage: &ConnectionUsage, class: Class) -> Result<Admitted, ApiError> {
+        self.reserve(usage, class, &HeaderMap::new(), (0, "")).await
     }
 
     /// Admits a request and reads its body. `limit` is the largest size with its name.
@@ -81,13 +82,13 @@ impl Api {
         body: Body,
         limit: (usize, &str),
     ) -> Result<(Admitted, Bytes), ApiError> {
-        let mut admitted = self.reserve(usage, class, headers, limit)?;
+        let mut admitted = self.reserve(usage, class, headers, limit).await?;
         let bytes = body::read(body, BODY_TIMEOUT, limit.0, limit.1).await?;
         admitted.shrink(bytes.len());
         Ok((admitted, bytes))
     }
 
-    fn reserve(
+    async fn reserve(
         &self,
         usage: &ConnectionUsage,
         class: Class,
@@ -96,6 +97,7 @@ impl Api {
     ) -> Result<Admitted, ApiError> {
         self.admission
             .admit(usage, headers, limit, "body", name)
+            .await
             .inspect_err(|error| {
                 // Overload counts against the SLO, but an oversized body does not.
                 self.store
@@ -128,20 +130,22 @@ impl Api {
         class: Class,
         max_bytes: usize,
         request: Request,
-    ) -> Result<api::Response, Error> {
+    ) -> Result<(api::Response, Reservation), Error> {
         let read = |bound| self.store.request(request.clone().within(bound));
         self.measure(class, self.config.reads.run(max_bytes, read))
             .await
     }
+}
 
-    fn json(&self, usage: &ConnectionUsage, body: &impl Serialize) -> Result<Response, ApiError> {
-        let json = serde_json::to_vec(body).expect("a response is valid JSON");
-        let headers = [
-            (CACHE_CONTROL, "no-cache"),
-            (CONTENT_TYPE, "application/json"),
-        ];
-        Ok((headers, self.admission.response_body(usage, json.into())?).into_response())
-    }
+/// A JSON response, in the memory that its read has reserved.
+fn json(body: &impl Serialize, reserved: Reservation) -> Response {
+    let mut json = serde_json::to_vec(body).expect("a response is valid JSON");
+    json.shrink_to_fit();
+    let headers = [
+        (CACHE_CONTROL, "no-cache"),
+        (CONTENT_TYPE, "application/json"),
+    ];
+    (headers, Admission::reserved_body(json.into(), reserved)).into_response()
 }
 
 /// The router of the client listener.

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use axum::extract::State;
 use axum::response::Response;
 use http::Uri;
+use quorate_server_base::client_memory::Reservation;
 use quorate_server_base::http::admission::ConnectionUsage;
 use quorate_server_base::http::parameters::Parameters;
 use quorate_server_base::http::problem::{ApiError, bad_request};
 
-use super::Api;
 use super::problems::problem;
+use super::{Api, json};
 use crate::metrics::Class;
 use crate::range_list::RangeList;
 
@@ -38,7 +39,7 @@ pub async fn list(
         let detail = format!("It must be 1 to {MAX_LIMIT}.");
         return Err(bad_request("limit", detail));
     }
-    let _admitted = api.admit(&usage, Class::EventualRead)?;
+    let _admitted = api.admit(&usage, Class::EventualRead).await?;
     let ranges = api.store.ranges(offset, limit).await;
-    api.json(&usage, &ranges.map_err(problem)?)
+    Ok(json(&ranges.map_err(problem)?, Reservation::default()))
 }

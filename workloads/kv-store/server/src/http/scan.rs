@@ -18,11 +18,11 @@ use quorate_server_base::http::problem::{ApiError, bad_request};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::Api;
 use super::entry::{Entry, client_key};
 use super::options::{Consistency, read_level};
 use super::problems::problem;
 use super::table::{MAX_KEY_BYTES, Table};
+use super::{Api, json};
 
 const DEFAULT_LIMIT: usize = 100;
 /// The last entry ends beyond the limit of a page.
@@ -72,12 +72,13 @@ pub async fn scan(
     let parameters = Parameters::of(&uri, &known)?;
     let scan = parse(&parameters, Table::of(&parameters, &api.config.tables)?)?;
     let (level, class) = read_level(&parameters, api.config.replication_factor)?;
-    let _admitted = api.admit(&usage, class)?;
+    let _admitted = api.admit(&usage, class).await?;
     let read = |bound| fill_page(&api, scan.clone(), level, bound);
     let page = api
         .measure(class, api.config.reads.run(MAX_PAGE_BYTES, read))
         .await;
-    api.json(&usage, &page.map_err(problem)?)
+    let (page, reserved) = page.map_err(problem)?;
+    Ok(json(&page, reserved))
 }
 
 fn parse(parameters: &Parameters, table: Table<'_>) -> Result<Scan, ApiError> {

@@ -12,6 +12,7 @@ use quorate_kv_store_core::api::{
     Error, Item, Operation, Page, ReadLevel, Request, Response, Stamp,
 };
 use quorate_kv_store_core::keys::{Class, table_key};
+use quorate_server_base::client_memory;
 use serde_json::{Value, json};
 use tower::ServiceExt;
 
@@ -68,7 +69,7 @@ impl Fixture {
             max_value_bytes: 4,
             max_pending_requests: 8,
             request_timeout: Duration::MAX,
-            reads: ReadBudget::new(Duration::ZERO),
+            reads: ReadBudget::new(client_memory::global().clone(), Duration::ZERO),
         };
         Self {
             router: routes(script.clone(), config),
