@@ -37,6 +37,25 @@ fn libraries_get_the_replies_of_redis() -> Result<()> {
     result
 }
 
+#[test]
+#[ignore = "takes a minute: make soak PART=processes/geo-store"]
+fn a_backlog_of_100_000_due_jobs_is_moved_once() -> Result<()> {
+    let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
+    let spec = json!({
+        "regions": [{ "name": "eu", "members": 3, "replicationFactor": 3 }],
+        "allowMultipleWinners": true,
+        "resources": { "requests": { "memory": "2Gi" } },
+    });
+    let store = Store::start(folder.path(), &spec)?;
+    let members = store.up.members()?;
+    let hosts = Vec::from_iter(members.iter().map(|it| it.address.to_string())).join(" ");
+    let output = store.sh(&format!(
+        "python3 '{SOURCES}/backlog.py' 100000 1000 {hosts}"
+    ))?;
+    ensure!(output.starts_with("moved 100000 jobs once"), "{output}");
+    Ok(())
+}
+
 /// With fewer replicas than members, transactions and scripts span members.
 fn compare(replication_factor: u32) -> Result<()> {
     let (tools, folder) = (

@@ -182,6 +182,11 @@ impl Interpreter {
             .expect("mlua owns the allocator");
     }
 
+    /// Replaces the deadline of the running script.
+    pub fn set_deadline(&self, deadline: Duration) {
+        self.limits.deadline.set(deadline);
+    }
+
     /// The number of cached scripts.
     pub fn count_scripts(&self) -> usize {
         self.scripts.borrow().len()

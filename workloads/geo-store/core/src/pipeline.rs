@@ -35,6 +35,10 @@ pub struct Pipeline {
     /// The hash of its first key's hash tag.
     #[prost(fixed64, optional, tag = "10")]
     pub tag_hash: Option<u64>,
+    /// The largest reply of a script that the listener's member can receive. Releases up to 6 do
+    /// not send it, and take only an ordinary reply.
+    #[prost(uint32, tag = "11")]
+    pub max_reply_bytes: u32,
 }
 
 /// A watched key.

@@ -8,11 +8,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use quorate_geo_store_core::redis::Publication;
 use quorate_resp::glob;
+use quorate_server_base::client_memory::{ClientMemory, Reservation, Use};
 use tokio::sync::Notify;
-
-/// Limit on the unread messages of all subscribers. Beyond it, those that are furthest behind are
-/// disconnected.
-const MAX_UNREAD_BYTES: usize = 32 << 20;
 
 #[derive(Clone, Copy)]
 pub enum Kind {
@@ -25,23 +22,23 @@ type Subscribers = HashMap<i64, Arc<Mailbox>>;
 /// A message, and the pattern that matched it.
 type Delivery = (Arc<Message>, Option<Bytes>);
 
-#[derive(Default)]
 pub struct Channels {
     /// By [`Kind`] and name.
     subscribers: Mutex<[HashMap<Bytes, Subscribers>; 2]>,
     unread_bytes: Arc<AtomicUsize>,
+    memory: ClientMemory,
 }
 
 /// A publication that its subscribers share. It counts once, until the last of them has read it.
 pub struct Message {
     pub publication: Publication,
-    bytes: usize,
+    memory: Reservation,
     unread_bytes: Arc<AtomicUsize>,
 }
 
 impl Drop for Message {
     fn drop(&mut self) {
-        self.unread_bytes.fetch_sub(self.bytes, Relaxed);
+        self.unread_bytes.fetch_sub(self.memory.bytes(), Relaxed);
     }
 }
 
@@ -62,6 +59,14 @@ struct Queue {
 pub struct Overflow;
 
 impl Channels {
+    pub fn new(memory: ClientMemory) -> Self {
+        Self {
+            subscribers: Mutex::default(),
+            unread_bytes: Arc::default(),
+            memory,
+        }
+    }
+
     pub fn subscribe(&self, kind: Kind, name: Bytes, client: i64, mailbox: Arc<Mailbox>) {
         let names = &mut lock(&self.subscribers)[kind as usize];
         names.entry(name).or_default().insert(client, mailbox);
@@ -102,7 +107,7 @@ impl Channels {
         self.unread_bytes.fetch_add(bytes, Relaxed);
         let message = Arc::new(Message {
             publication: publication.clone(),
-            bytes,
+            memory: self.memory.charge(Use::Reply, bytes),
             unread_bytes: Arc::clone(&self.unread_bytes),
         });
         for (mailbox, pattern) in receivers {
@@ -115,8 +120,15 @@ impl Channels {
         }
     }
 
+    /// Unread messages may take half of the memory for replies. While that is full, they get an
+    /// eighth, because no request runs until there is room.
     fn is_over_limit(&self) -> bool {
-        self.unread_bytes.load(Relaxed) > MAX_UNREAD_BYTES
+        let part = if self.memory.has_room(Use::Reply) {
+            2
+        } else {
+            8
+        };
+        self.unread_bytes.load(Relaxed) > self.memory.limit(Use::Reply) / part
     }
 
     fn drop_slowest(&self, mut mailboxes: Vec<&Arc<Mailbox>>) {
@@ -146,7 +158,7 @@ impl Mailbox {
     fn push(&self, delivery: Delivery) {
         let mut queue = lock(&self.queue);
         if !queue.has_overflowed {
-            queue.bytes += delivery.0.bytes;
+            queue.bytes += delivery.0.memory.bytes();
             queue.deliveries.push_back(delivery);
             self.changed.notify_one();
         }
@@ -170,7 +182,7 @@ impl Mailbox {
             return Err(Overflow);
         }
         let delivery = queue.deliveries.pop_front();
-        Ok(delivery.inspect(|it| queue.bytes -= it.0.bytes))
+        Ok(delivery.inspect(|it| queue.bytes -= it.0.memory.bytes()))
     }
 }
 
@@ -180,7 +192,19 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 #[cfg(test)]
 mod tests {
+    use quorate_server_base::client_memory::Limits;
+
     use super::*;
+
+    const MAX_UNREAD_BYTES: usize = 32 << 20;
+
+    fn channels() -> Channels {
+        Channels::new(ClientMemory::new(Limits {
+            connections: 0,
+            requests: 0,
+            replies: 2 * MAX_UNREAD_BYTES,
+        }))
+    }
 
     fn subscribe(channels: &Channels, channel: &str, client: i64) -> Arc<Mailbox> {
         let mailbox = Arc::<Mailbox>::default();
@@ -198,7 +222,7 @@ mod tests {
 
     #[test]
     fn stalled_subscribers_share_one_limit_and_a_reading_one_stays() {
-        let channels = Channels::default();
+        let channels = channels();
         let stalled: Vec<_> = (0..40)
             .map(|it| subscribe(&channels, &it.to_string(), it))
             .collect();
@@ -207,15 +231,27 @@ mod tests {
             (0..40).for_each(|it| publish(&channels, &it.to_string()));
             publish(&channels, "read");
             assert!(matches!(reading.pop(), Ok(Some(_))));
-            let unread: usize = stalled.iter().map(|it| lock(&it.queue).bytes).sum();
+            let unread = channels.memory.used(Use::Reply);
             assert!(unread <= MAX_UNREAD_BYTES, "{unread}");
         }
         assert_eq!(stalled.iter().filter(|it| it.pop().is_ok()).count(), 1);
     }
 
     #[test]
+    fn a_stalled_subscriber_yields_when_other_replies_fill_the_memory() {
+        let channels = channels();
+        let stalled = subscribe(&channels, "c", 0);
+        let _replies = channels.memory.charge(Use::Reply, MAX_UNREAD_BYTES * 3 / 2);
+        for _ in 0..50 {
+            publish(&channels, "c");
+            assert!(channels.memory.has_room(Use::Reply));
+        }
+        assert!(stalled.pop().is_err());
+    }
+
+    #[test]
     fn a_message_for_many_subscribers_counts_once() {
-        let channels = Channels::default();
+        let channels = channels();
         let mailboxes: Vec<_> = (0..1000).map(|it| subscribe(&channels, "c", it)).collect();
         publish(&channels, "c");
         assert!(mailboxes.iter().all(|it| matches!(it.pop(), Ok(Some(_)))));

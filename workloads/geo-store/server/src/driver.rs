@@ -13,9 +13,11 @@ use quorate_geo_store_core::api::{Command, Request};
 use quorate_geo_store_core::node::{Effect, Input, Node, Now, TICK_INTERVAL};
 use quorate_geo_store_core::write_back::WriteBackStore;
 use quorate_rocks::{BlockCache, CachedStore};
+use quorate_server_base::client_memory::{self, Exhausted, Use};
 use quorate_server_base::fault_hooks::unix_time;
 use quorate_server_base::health::Heartbeat;
 use quorate_server_base::metrics::resident_bytes;
+use quorate_server_base::refusals::{self, Cause};
 use quorate_store::StateError;
 use quorate_store::StateStore as _;
 use tokio_util::sync::CancellationToken;
@@ -45,7 +47,7 @@ pub struct Driver {
     /// The store that the state machine reads.
     pub store: WriteBackStore,
     /// The cache below that store, which follows the free memory.
-    pub read_cache: CachedStore,
+    pub read_cache: Arc<CachedStore>,
     pub block_cache: BlockCache,
     pub memory: MemorySizes,
     /// The state machine's clock.
@@ -91,12 +93,13 @@ impl Driver {
         let mut stop = pin!(stop.cancelled());
         loop {
             let mut event = None;
+            let has_requests = self.has_submissions();
             tokio::select! {
                 biased;
                 () = &mut stop => return Ok(()),
                 Some(first) = self.receivers.events.recv() => event = Some(first),
                 () = self.receivers.submitted.notified() => {}
-                () = self.shared.redis.replies.freed() => {}
+                () = client_memory::global().room(Use::Reply), if has_requests => {}
                 () = &mut timer => {}
             }
             let is_tick = Instant::now() >= next_tick;
@@ -143,9 +146,13 @@ impl Driver {
     fn step_submissions(&mut self) -> Result<(), StateError> {
         let mut share = Share::new();
         // A short request can have a large reply, so requests wait while unsent replies fill their budget.
+        let memory = client_memory::global();
+        if !memory.has_room(Use::Reply) && self.has_submissions() {
+            refusals::hold(Cause::Overloaded, Exhausted(Use::Reply));
+        }
         let (mut round_reply_bytes, mut counted_effects) = (0, 0);
         while share.has_room()
-            && self.shared.redis.replies.has_room(round_reply_bytes)
+            && memory.used(Use::Reply) + round_reply_bytes < memory.limit(Use::Reply)
             && let Some(submission) = self.next_submission()?
         {
             let Submission {
@@ -170,12 +177,11 @@ impl Driver {
             }
             counted_effects = self.node.effects().len();
         }
-        let has_more = !self.prefetched.is_empty() || !self.receivers.submissions.is_empty();
-        // An exhausted budget wakes the driver when it has room again.
-        if has_more && self.shared.redis.replies.has_room(0) {
-            self.receivers.submitted.notify_one();
-        }
         Ok(())
+    }
+
+    fn has_submissions(&self) -> bool {
+        !self.prefetched.is_empty() || !self.receivers.submissions.is_empty()
     }
 
     fn next_submission(&mut self) -> Result<Option<Submission>, StateError> {
@@ -225,8 +231,7 @@ impl Driver {
             match effect {
                 Effect::Respond(id, result) => {
                     self.spans.on_response(id);
-                    self.pending
-                        .complete(id, result, &self.shared.redis.replies);
+                    self.pending.complete(id, result);
                 }
                 Effect::Send(to, message) => {
                     let message = self.spans.on_send(&self.node, message);
@@ -253,6 +258,7 @@ impl Driver {
         self.snapshot.status = Arc::new(self.node.status(self.clock.now()));
         self.metrics.update(&self.snapshot.status, Instant::now());
         self.shared.snapshot.send_replace(self.snapshot.clone());
+        self.transport.set_busy_notices(self.node.busy_notices());
         self.heartbeat.touch();
     }
 }

@@ -8,7 +8,6 @@ use quorate_geo_store_core::node::{Input, Status};
 use quorate_geo_store_core::redis;
 use quorate_geo_store_core::replica::Conflict;
 use quorate_geo_store_core::token::Tokens;
-use quorate_member_runtime::resp::ReplyBudget;
 
 use crate::channels::Channels;
 use crate::inbox::Inbox;
@@ -100,11 +99,6 @@ impl Handle {
 
     pub fn channels(&self) -> &Channels {
         &self.0.shared.redis.channels
-    }
-
-    /// The budget of the replies that are not sent yet.
-    pub fn replies(&self) -> &ReplyBudget {
-        &self.0.shared.redis.replies
     }
 
     /// Makes another replica run the Redis commands, before this member stops.

@@ -7,11 +7,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use quorate_geo_store_core::api::{Error, Request, Response};
 use quorate_geo_store_core::node::Input;
-use quorate_member_runtime::resp::ReplyCharge;
+use quorate_server_base::client_memory::Reservation;
 use quorate_server_base::trace::{self, TraceContext};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
-/// The memory for client requests, from queueing until their response.
+/// The size of the requests that the driver holds. Their connections count them too, but a request stays when its client leaves.
 const CLIENT_BUDGET_BYTES: usize = 16 << 20;
 /// The memory for queued messages and runtime inputs.
 const EVENT_BUDGET_BYTES: usize = 8 << 20;
@@ -22,7 +22,7 @@ const EVENT_OVERHEAD_BYTES: usize = 256;
 pub struct Results {
     pub results: Vec<Result<Response, Error>>,
     /// Counts the replies until their connection has taken them.
-    pub _charge: ReplyCharge,
+    pub _charge: Reservation,
 }
 
 /// Requests that one client sent together.

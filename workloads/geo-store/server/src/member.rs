@@ -6,15 +6,17 @@ use std::time::Duration;
 use quorate_member_runtime::backup::Backups;
 use quorate_member_runtime::peer::PeerConfig;
 use quorate_member_runtime::{Kind, Member};
+use quorate_server_base::client_memory;
 use quorate_server_base::health::Heartbeat;
 use tokio::time::{sleep, timeout};
 
 use crate::backup::{self, ReplicaSnapshot};
 use crate::clients::ClientListeners;
+use crate::memory::MemorySizes;
 use crate::repair::Unrepairable;
 use crate::runtime::{Environment, Runtime};
 use crate::settings::MemberSettings;
-use crate::shared::{Integrity, Shared};
+use crate::shared::{Integrity, RedisState, Shared};
 use crate::status::StatusReporter;
 use crate::transport::CONNECT_TIMEOUT;
 
@@ -39,7 +41,12 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     let volume = member
         .open_volume(&settings.data_dir, settings.free_space_reserve_bytes)
         .await?;
-    let shared = Arc::new(Shared::default());
+    let memory = MemorySizes::of(&settings);
+    client_memory::configure(memory.clients);
+    let shared = Arc::new(Shared {
+        redis: RedisState::new(memory.scripts),
+        ..Shared::default()
+    });
     let (info, stop) = (member.info.clone(), member.stop.clone());
     let status = StatusReporter::new(info, settings.member_id(), Arc::clone(&shared), stop);
     let status = Arc::new(status);

@@ -2,12 +2,18 @@
 //!
 //! Memtables do not grow with the budget, because the volume's free-space reserve must hold them.
 
+use quorate_geo_store_core::redis::ScriptLimits;
+use quorate_server_base::client_memory::Limits;
+use quorate_server_base::memory_budget::MemoryBudget;
+
 use crate::settings::{DEFAULT_CACHE_BYTES, MemberSettings};
 
-/// The program, memtables, queues, connections and the least change log, with a margin.
-const BASE_BYTES: u64 = 208 << 20;
-/// The part of the spare memory that the caches take. The rest covers the allocator's overhead.
-const CACHE_PERCENT: u64 = 65;
+/// The default caches get this share, less [`FIXED_BYTES`] and the hints.
+const CACHE_PERCENT: u8 = 50;
+/// The memtables and the driver's queues.
+const FIXED_BYTES: u64 = 48 << 20;
+/// A reply must fit one message between members.
+const MAX_SCRIPT_REPLY_BYTES: usize = 512 << 20;
 /// The row cache borrows free memory only up to this part of the budget. The rest covers what the
 /// member allocates between two ticks, and the kernel's socket buffers and page cache. It also keeps
 /// a canary well below the 90% of its limit at which the operator rolls it back.
@@ -18,9 +24,9 @@ const MAX_WRITE_BACK_BYTES: u64 = 48 << 20;
 const STORED_BYTES_PER_INDEX_BYTE: u64 = 100;
 const FILTER_BYTES: u64 = 2;
 /// The block cache grows only to this fraction of the resident size, because it cannot give memory
-/// back. The margin of [`BASE_BYTES`] covers it.
+/// back.
 const MAX_BLOCK_CACHE_PART: u64 = 6;
-const CHANGE_LOG_PERCENT: u64 = 5;
+const CHANGE_LOG_PERCENT: u8 = 2;
 const MIN_CHANGE_LOG_BYTES: u64 = 4 << 20;
 /// Each page of a repair sorts a partition's change log, on the driver thread.
 const MAX_CHANGE_LOG_BYTES: u64 = 64 << 20;
@@ -33,6 +39,9 @@ pub struct MemorySizes {
     /// The resident size of the process up to which the row cache borrows memory.
     max_resident_bytes: u64,
     pub change_log_bytes: u64,
+    pub clients: Limits,
+    /// A large script takes the memory of the read cache, and what the clients leave unused.
+    pub scripts: ScriptLimits,
 }
 
 impl MemorySizes {
@@ -41,19 +50,37 @@ impl MemorySizes {
         Self::within(budget, settings.cache_bytes, settings.max_hint_bytes)
     }
 
-    fn within(budget: u64, mut cache_bytes: u64, hint_bytes: u64) -> Self {
-        let spare = budget.saturating_sub(BASE_BYTES + cache_bytes + hint_bytes);
+    fn within(bytes: u64, mut cache_bytes: u64, hint_bytes: u64) -> Self {
+        // The operator adds a larger cache to the request, so it is not there to be shared.
+        let budget = MemoryBudget::new(
+            bytes.saturating_sub(cache_bytes.saturating_sub(DEFAULT_CACHE_BYTES)),
+        );
         // The API server stores the default in every resource, so that value means "not set".
         let mut max_resident_bytes = 0;
         if cache_bytes == DEFAULT_CACHE_BYTES {
-            max_resident_bytes = budget / 100 * MAX_RESIDENT_PERCENT;
-            cache_bytes += spare / 100 * CACHE_PERCENT;
+            max_resident_bytes = bytes / 100 * MAX_RESIDENT_PERCENT;
+            let share = budget.share(CACHE_PERCENT) as u64;
+            cache_bytes = cache_bytes.max(share.saturating_sub(FIXED_BYTES + hint_bytes));
         }
-        let change_log_bytes = MIN_CHANGE_LOG_BYTES + spare / 100 * CHANGE_LOG_PERCENT;
+        let change_log_bytes = budget.share(CHANGE_LOG_PERCENT) as u64;
+        let least = ScriptLimits::MIN;
         Self {
             cache_bytes,
             max_resident_bytes,
-            change_log_bytes: change_log_bytes.min(MAX_CHANGE_LOG_BYTES),
+            change_log_bytes: change_log_bytes.clamp(MIN_CHANGE_LOG_BYTES, MAX_CHANGE_LOG_BYTES),
+            clients: Limits {
+                // Subscribers may take half of it.
+                replies: budget.share(20),
+                ..Limits::new(budget)
+            },
+            // A step holds about four copies of its writes and of its reply.
+            scripts: ScriptLimits {
+                heap_bytes: budget.share(12).max(least.heap_bytes),
+                reply_bytes: budget
+                    .share(6)
+                    .clamp(least.reply_bytes, MAX_SCRIPT_REPLY_BYTES),
+                write_bytes: budget.share(14).max(least.write_bytes),
+            },
         }
     }
 
@@ -127,9 +154,9 @@ mod tests {
         for ([budget, cache, hints], expected) in [
             ([128, 32, 16], [32, 4]),
             ([256, 32, 16], [32, 4]),
-            ([1024, 32, 16], [531, 42]),
-            ([4096, 32, 16], [2527, 64]),
-            ([1024, 32, 800], [32, 4]),
+            ([1024, 32, 16], [415, 19]),
+            ([4096, 32, 16], [1951, 64]),
+            ([1024, 32, 800], [32, 19]),
             ([4096, 8, 16], [8, 64]),
             ([1232, 1024, 16], [1024, 4]),
         ] {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use quorate_geo_store_core::api::{Error, Item, Outcome, Response, Value};
 use quorate_geo_store_core::node::RequestId;
-use quorate_member_runtime::resp::ReplyBudget;
+use quorate_server_base::client_memory::{self, Use};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use crate::inbox::Results;
@@ -45,12 +45,7 @@ impl Pending {
     }
 
     /// Records a response, and replies to the client if it was its submission's last.
-    pub fn complete(
-        &mut self,
-        id: RequestId,
-        result: Result<Response, Error>,
-        replies: &ReplyBudget,
-    ) {
+    pub fn complete(&mut self, id: RequestId, result: Result<Response, Error>) {
         let Some((&first, waiting)) = self.submissions.range_mut(..=id).next_back() else {
             return;
         };
@@ -63,7 +58,8 @@ impl Pending {
             && let Some(Waiting { results, reply, .. }) = self.submissions.remove(&first)
         {
             let results = Vec::from_iter(results.into_iter().flatten());
-            let _charge = replies.charge(results.iter().map(reply_bytes).sum());
+            let bytes = results.iter().map(reply_bytes).sum();
+            let _charge = client_memory::global().charge(Use::Reply, bytes);
             // Fails only if the client has disconnected.
             let _ = reply.send(Results { results, _charge });
         }
@@ -115,11 +111,11 @@ mod tests {
         });
         let result = |id: u64| Err(Error::Invalid(id.to_string()));
         for id in [1, 2] {
-            pending.complete(id, result(id), &ReplyBudget::default());
+            pending.complete(id, result(id));
         }
         assert_eq!(second.try_recv().unwrap().results, [result(2)]);
         assert!(first.try_recv().is_err());
-        pending.complete(0, result(0), &ReplyBudget::default());
+        pending.complete(0, result(0));
         assert_eq!(first.try_recv().unwrap().results, [result(0), result(1)]);
         assert_eq!(budget.available_permits(), 2);
     }

@@ -107,11 +107,15 @@ impl Runtime {
         }
         node.set_redis_state(Arc::clone(&shared.redis.core));
 
+        let read_cache = Arc::new(data.read_cache);
+        let lent = shared.redis.read_cache.set(Arc::downgrade(&read_cache));
+        assert!(lent.is_ok(), "a member starts one runtime");
+
         let (inbox, receivers) = inbox::channel();
         let mut driver = Driver {
             node,
             store: data.store.clone(),
-            read_cache: data.read_cache,
+            read_cache,
             block_cache: data.block_cache,
             memory: MemorySizes::of(settings),
             clock,
@@ -132,7 +136,15 @@ impl Runtime {
         driver.publish();
 
         let mut tasks = JoinSet::new();
-        tasks.spawn(required("peer listener", driver.transport.listen(listener)));
+        let redis = Arc::clone(&shared.redis.core);
+        let peers = driver
+            .transport
+            .listen(listener, redis.script_limits.reply_bytes);
+        tasks.spawn(required("peer listener", peers));
+        tasks.spawn(required(
+            "busy notices",
+            driver.transport.notify_while_busy(redis),
+        ));
         tasks.spawn(repair::finish(Arc::clone(&data.disk), Arc::clone(&shared)));
         let (path, region) = (settings.topology_file.clone(), settings.region.clone());
         let problem = shared.topology_problem.clone();

@@ -1,18 +1,23 @@
 //! The state that the runtime publishes for the listeners.
 
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, LazyLock, OnceLock, Weak};
 use std::time::Instant;
 
 use quorate_geo_store_core::node::Status;
-use quorate_geo_store_core::redis;
-use quorate_member_runtime::resp::ReplyBudget;
+use quorate_geo_store_core::redis::{self, ScriptLimits};
+use quorate_rocks::CachedStore;
+use quorate_server_base::client_memory;
+use quorate_server_base::refusals::{self, Cause};
 use quorate_wire::geo_store::Topology;
 use tokio::sync::watch;
 
 use crate::channels::Channels;
 use crate::conflict_log::ConflictLog;
 use crate::watches::Watches;
+
+/// What the read cache keeps during a large step.
+const RELEASED_CACHE_BYTES: usize = 4 << 20;
 
 /// What the listeners read without a round trip to the driver.
 #[derive(Default)]
@@ -37,22 +42,37 @@ pub struct Shared {
 pub struct RedisState {
     pub core: Arc<redis::Shared>,
     pub channels: Arc<Channels>,
-    /// Counts the replies from the driver to the socket.
-    pub replies: ReplyBudget,
+    /// The cache whose memory a large step takes. The driver's next tick resizes it.
+    pub read_cache: Arc<OnceLock<Weak<CachedStore>>>,
+}
+
+impl RedisState {
+    pub fn new(script_limits: ScriptLimits) -> Self {
+        static START: LazyLock<Instant> = LazyLock::new(Instant::now);
+        let channels = Arc::new(Channels::new(client_memory::global().clone()));
+        let read_cache = Arc::<OnceLock<Weak<CachedStore>>>::default();
+        let mut core = redis::Shared::new(|| START.elapsed());
+        core.script_limits = script_limits;
+        core.on_abort = Box::new(|error| refusals::record(Cause::ScriptLimit, error));
+        let counted = Arc::clone(&channels);
+        core.count_subscribers = Box::new(move |channel| counted.count_subscribers(channel));
+        let released = Arc::clone(&read_cache);
+        core.release_caches = Box::new(move || {
+            if let Some(cache) = released.get().and_then(Weak::upgrade) {
+                cache.resize(RELEASED_CACHE_BYTES);
+            }
+        });
+        Self {
+            core: Arc::new(core),
+            channels,
+            read_cache,
+        }
+    }
 }
 
 impl Default for RedisState {
     fn default() -> Self {
-        static START: LazyLock<Instant> = LazyLock::new(Instant::now);
-        let channels = Arc::<Channels>::default();
-        let counted = Arc::clone(&channels);
-        let mut core = redis::Shared::new(|| START.elapsed());
-        core.count_subscribers = Box::new(move |channel| counted.count_subscribers(channel));
-        Self {
-            core: Arc::new(core),
-            channels,
-            replies: ReplyBudget::default(),
-        }
+        Self::new(ScriptLimits::MIN)
     }
 }
 

@@ -9,13 +9,16 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures::FutureExt;
 use prometheus::{IntCounter, IntCounterVec, Opts};
-use quorate_geo_store_core::node::{Input, MAX_MESSAGE_BYTES, MemberId};
+use quorate_geo_store_core::node::{BUSY_INTERVAL, Input, MAX_MESSAGE_BYTES, MemberId};
+use quorate_geo_store_core::redis;
 use quorate_member_runtime::bus::read_all;
 use quorate_member_runtime::link::{Link, LinkLimits};
 use quorate_member_runtime::peer::PeerConfig;
 use quorate_server_base::metrics::{Registry, register};
+use quorate_server_base::refusals::{self, Cause};
 use quorate_wire::geo_store::Topology;
 use tokio::net::TcpListener;
+use tokio::sync::watch;
 
 use crate::inbox::Inbox;
 
@@ -33,13 +36,15 @@ pub struct Transport {
     config: PeerConfig,
     inbox: Inbox,
     peers: HashMap<MemberId, Peer>,
+    /// What is sent while a slow script blocks the driver.
+    busy_notices: watch::Sender<Vec<(Arc<Link>, Bytes)>>,
     sent_bytes: IntCounterVec,
     dropped_messages: IntCounter,
 }
 
 struct Peer {
     address: String,
-    link: Link,
+    link: Arc<Link>,
     sent_bytes: IntCounter,
 }
 
@@ -50,13 +55,20 @@ impl Transport {
             config,
             inbox,
             peers: HashMap::new(),
+            busy_notices: watch::Sender::default(),
             sent_bytes: sent_bytes(registry)?,
             dropped_messages: dropped_messages(registry)?,
         })
     }
 
     /// The listener's task. While the inbox is full it stops reading, which slows the peers down through TCP.
-    pub fn listen(&self, listener: TcpListener) -> impl Future<Output = ()> + use<> {
+    /// A message may also carry a script's reply of `max_reply_bytes`.
+    pub fn listen(
+        &self,
+        listener: TcpListener,
+        max_reply_bytes: usize,
+    ) -> impl Future<Output = ()> + use<> {
+        let max_bytes = MAX_MESSAGE_BYTES + max_reply_bytes;
         let (config, inbox) = (self.config.clone(), self.inbox.clone());
         let acceptor = config.acceptor(listener, MAX_INBOUND_CONNECTIONS);
         let warned_at = Arc::new(Mutex::new(None));
@@ -68,7 +80,7 @@ impl Transport {
                     inbox.send(Input::Message(message)).await;
                     Ok(())
                 };
-                let ended = read_all(config, incoming, MAX_MESSAGE_BYTES, deliver).await;
+                let ended = read_all(config, incoming, max_bytes, deliver).await;
                 ended.inspect_err(|error| {
                     if error.kind() == io::ErrorKind::Other && may_warn(&warned_at) {
                         tracing::warn!(%from, %error, "refused a peer; all members need the same store ID");
@@ -77,6 +89,30 @@ impl Transport {
             }
         });
         connections.map(drop)
+    }
+
+    /// Sets the notices that [`Self::notify_while_busy`] sends.
+    pub fn set_busy_notices<'a>(&self, notices: impl Iterator<Item = (&'a MemberId, Bytes)>) {
+        let link = |to: &MemberId| Some(Arc::clone(&self.peers.get(to)?.link));
+        let notices = notices.filter_map(|(to, notice)| Some((link(to)?, notice)));
+        self.busy_notices.send_replace(notices.collect());
+    }
+
+    /// The task that tells the peers that this member is up, while a slow script blocks the driver.
+    pub fn notify_while_busy(&self, redis: Arc<redis::Shared>) -> impl Future<Output = ()> + use<> {
+        let notices = self.busy_notices.subscribe();
+        async move {
+            loop {
+                tokio::time::sleep(BUSY_INTERVAL).await;
+                if redis.is_busy() {
+                    // The aborts of a slow script are further apart than lasting refusals may be.
+                    refusals::prolong(Cause::ScriptLimit);
+                    for (link, notice) in notices.borrow().iter() {
+                        link.send(notice.clone());
+                    }
+                }
+            }
+        }
     }
 
     /// Queues a message. It is lost if the peer has no address, is unreachable or does not keep up.
@@ -113,7 +149,12 @@ impl Transport {
         };
         let config = self.config.clone();
         Peer {
-            link: Link::spawn(config, address.clone(), LINK_LIMITS, on_failure),
+            link: Arc::new(Link::spawn(
+                config,
+                address.clone(),
+                LINK_LIMITS,
+                on_failure,
+            )),
             address,
             sent_bytes: self.sent_bytes.with_label_values(&[&*to.region]),
         }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use quorate_store::{Read, StateError};
 
 use super::barrier::Scope;
+use super::busy::TIMEOUT_FACTOR;
 use super::coordinator::is_stable;
 use super::message::Message;
 use super::peer::Peer;
@@ -17,7 +18,7 @@ use crate::api::{Command, ReadLevel};
 use crate::causal::Partition;
 use crate::partition_set::PartitionSet;
 use crate::pipeline::Publication;
-use crate::redis::{self, LocalKeyspace, Replies};
+use crate::redis::{self, LocalKeyspace, Replies, SLOW_STEP};
 
 /// A member that disagrees about the first replica relays a request once, and then returns it.
 const MAX_HOPS: u32 = 2;
@@ -192,7 +193,9 @@ impl<S: Read> Node<S> {
             delta_bytes: 0,
             published: Vec::new(),
         };
+        let started = (self.redis.stopwatch)();
         let mut replies = redis::execute(&mut keyspace, pipeline, &self.redis, self.now.unix_ms)?;
+        let elapsed = (self.redis.stopwatch)() - started;
         if keyspace.must_wait && replies.count == 0 {
             assert!(keyspace.deltas.is_empty(), "a command that waits is undone");
             self.await_import(accepted);
@@ -217,6 +220,9 @@ impl<S: Read> Node<S> {
                     .any(|it| !self.replica.moved().contains(it)));
         replies.requires_single_winner = replies.is_remote && self.config.requires_single_winner;
         self.commit(accepted.origin, request, used, &deltas, replies.into());
+        if elapsed >= SLOW_STEP {
+            self.pending.delay_writes(elapsed * TIMEOUT_FACTOR);
+        }
         published.into_iter().for_each(|it| self.publish(it));
         Ok(())
     }

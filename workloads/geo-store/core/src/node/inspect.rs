@@ -68,6 +68,7 @@ pub fn summarize_message(bytes: &Bytes) -> Option<MessageSummary> {
         | Message::Read(_)
         | Message::TreeRequest(_)
         | Message::Barrier(_)
+        | Message::Busy(())
         | Message::Publish(_) => MessageKind::Unsolicited,
     };
     let moved = PartitionSet(envelope.moved.unwrap_or(0));

@@ -44,7 +44,7 @@ pub(super) struct Envelope {
     /// `None` if a later version sent a type that this one does not know.
     #[prost(
         oneof = "Message",
-        tags = "6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 21"
+        tags = "6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 21, 22"
     )]
     pub message: Option<Message>,
 }
@@ -82,6 +82,9 @@ pub(super) enum Message {
     BarrierResponse(BarrierMessage),
     #[prost(message, tag = "21")]
     Publish(Publication),
+    /// See [`super::busy`]. Releases up to 6 ignore it.
+    #[prost(message, tag = "22")]
+    Busy(()),
 }
 
 /// A request for a member's current version vectors, or its response.

@@ -3,7 +3,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `routing`, `coordinator`, `key_order` | client requests: forwarding, sessions and consistency levels |
-//! | `first_replica`, `barrier`, `regions` | Redis commands, and levels that span regions |
+//! | `first_replica`, `busy`, `barrier`, `regions` | Redis commands, and levels that span regions |
 //! | `deltas` | delta replication and hinted handoff |
 //! | `migration` | the move of an older store's keys to the partitions of their hash tags |
 //! | `read_repair` | quorum reads |
@@ -24,6 +24,7 @@
 mod anti_entropy;
 pub mod backup;
 mod barrier;
+mod busy;
 mod coordinator;
 mod deltas;
 mod first_copy;
@@ -63,6 +64,7 @@ use quorate_wire::geo_store::Topology;
 pub use crate::partition_set::PartitionSet;
 use crate::planted::planted;
 use crate::replica::{Replica, ReplicaError};
+pub use busy::BUSY_INTERVAL;
 pub use forward_trace::{Forwarding, attach_trace, extract_trace};
 pub use inspect::{MessageKind, MessageSummary, describe_message, summarize_message};
 pub use io::*;
@@ -282,6 +284,7 @@ impl<S: Read> Node<S> {
             Some(Message::Read(read)) => self.on_read(from, &read)?,
             Some(Message::ReadResponse(response)) => self.on_read_response(from, response)?,
             Some(Message::Publish(publication)) => self.published.push(publication),
+            Some(Message::Busy(())) => self.on_busy(from),
             None => self.counters.ignored_messages += 1,
         }
         Ok(())

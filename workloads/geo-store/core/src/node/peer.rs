@@ -26,6 +26,8 @@ pub(super) struct Peer {
     pub hints: HintQueue,
     /// Whether its connection failed after its last message.
     pub is_disconnected: bool,
+    /// Until when its last notice of a slow step shows that it is up.
+    pub busy_until: Duration,
     /// The actor that sent the last report, and when that arrived.
     pub reporter: Option<(Actor, Duration)>,
     /// The last report, without its versions.
@@ -51,6 +53,7 @@ impl Peer {
             assigned: None,
             hints,
             is_disconnected: false,
+            busy_until: Duration::ZERO,
             reporter: None,
             report: Report::default(),
             acked_round: 0,
@@ -68,7 +71,7 @@ impl Peer {
 
     pub fn is_reachable(&self, now: Duration) -> bool {
         self.reporter
-            .is_some_and(|(_, at)| now < at + REPORT_TIMEOUT)
+            .is_some_and(|(_, at)| now < self.busy_until.max(at + REPORT_TIMEOUT))
     }
 
     /// A time that its monotonic clock has reached by `own_time`, if it reports that clock.

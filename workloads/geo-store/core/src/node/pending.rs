@@ -112,6 +112,14 @@ impl Pending {
             + self.region_writes.len()
     }
 
+    /// Gives the writes that wait for other replicas more time.
+    pub fn delay_writes(&mut self, by: Duration) {
+        self.writes.iter_mut().for_each(|write| write.at += by);
+        self.region_writes
+            .iter_mut()
+            .for_each(|write| write.at += by);
+    }
+
     /// Remembers the ID of a forwarded request, and returns whether it is new.
     pub fn is_new_forward(&mut self, id: u64) -> bool {
         let (ids, order) = &mut self.recent_forwards;

@@ -119,7 +119,8 @@ impl<S: Read> Node<S> {
 
     /// Whether a member of this region is believed to be running.
     pub(super) fn is_up(&self, peer: &Peer) -> bool {
-        !peer.is_disconnected && self.detector.is_alive(peer.id.ordinal)
+        let is_busy = self.now.monotonic < peer.busy_until;
+        !peer.is_disconnected && (is_busy || self.detector.is_alive(peer.id.ordinal))
     }
 
     pub(super) fn reachable_peers(&self) -> impl Iterator<Item = &Peer> {

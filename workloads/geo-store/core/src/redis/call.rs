@@ -1,13 +1,16 @@
 //! A running command, and the operations and replies that several commands share.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use quorate_resp::{Args, Reply};
 
 use super::Shared;
-use super::failure::{NOT_AN_INTEGER, Result, UNEXPECTED, WRONG_TYPE};
+use super::failure::{Failure, NOT_AN_INTEGER, Result, UNEXPECTED, WRONG_TYPE};
+use super::script_limits::MAX_IDLE_TIME;
 use crate::api::{Command, DataType, Description, Error, Item, Operation, Outcome, Step, Value};
 use crate::database::stored_key;
-use crate::replica::{KeyAccess, ReplicaError};
+use crate::replica::{Collections, KeyAccess, ReplicaError, batches};
 
 /// A command with its context. A partial reply is discarded if the command fails.
 pub struct Call<'a> {
@@ -18,6 +21,7 @@ pub struct Call<'a> {
     pub database: u32,
     pub now_ms: i64,
     pub shared: &'a Shared,
+    pub max_reply_bytes: usize,
 }
 
 impl Call<'_> {
@@ -42,6 +46,27 @@ impl Call<'_> {
     pub fn strings(&mut self, values: &[Bytes]) -> Result {
         self.reply.array(values.len());
         values.iter().for_each(|value| self.reply.bulk(value));
+        Ok(())
+    }
+
+    /// Removes a range of a sorted set or list, unless its tombstones would not fit in memory.
+    pub fn remove_ranks(
+        &self,
+        collection: &mut dyn Collections,
+        data_type: DataType,
+        ranks: Range<usize>,
+    ) -> Result {
+        let (shared, since) = (self.shared, (self.shared.stopwatch)());
+        let max_bytes = shared.script_limits.write_bytes;
+        // From the high end, so that the remaining ranks stay the same.
+        for batch in batches(ranks).rev() {
+            collection.remove_ranks(data_type, batch)?;
+            let bytes = collection.saved_bytes();
+            if bytes > max_bytes {
+                return Err(Failure::RemovalTooLarge(max_bytes));
+            }
+            shared.note_progress(since, (shared.stopwatch)() + MAX_IDLE_TIME, bytes);
+        }
         Ok(())
     }
 

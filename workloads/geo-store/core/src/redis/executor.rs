@@ -6,9 +6,9 @@ use quorate_resp::{Args, Reply, Request, Version};
 use quorate_store::StateError;
 
 use super::call::Call;
-use super::failure::{Failure, Result, check_reply_size, needs_upgrade};
+use super::failure::{Failure, Result, check_reply_size, check_reply_within, needs_upgrade};
 use super::{Pipeline, Replies, Shared};
-use crate::api::{Command, Item, Outcome, Value};
+use crate::api::{Command, Item, MAX_RESPONSE_BYTES, Outcome, Value};
 use crate::pipeline::Publication;
 use crate::replica::KeyAccess;
 
@@ -54,8 +54,10 @@ pub enum Mode {
 /// The keys of all databases.
 pub trait Keyspace {
     fn mode(&self) -> Mode;
-    /// Whether the step has written as much as it may.
+    /// Whether the step has written so much that it should end.
     fn is_full(&self) -> bool;
+    /// What the step's writes count against the limit of a script.
+    fn written_bytes(&self) -> usize;
     /// Whether the commands that promise one winner must fail.
     fn refuses_conditional_writes(&self) -> bool;
     /// Runs a command on its one key, atomically.
@@ -74,10 +76,21 @@ pub trait Keyspace {
 pub struct Executor<'a> {
     pub keyspace: &'a mut dyn Keyspace,
     pub database: u32,
-    /// When its first script started. The scripts of a transaction share one time limit.
-    pub scripts_since: Option<Duration>,
+    /// The scripts of a transaction share their time limits.
+    pub script_time: Option<ScriptTime>,
+    /// The limit on a command's reply, which is higher within a script.
+    pub max_reply_bytes: usize,
+    /// See [`Pipeline::max_reply_bytes`].
+    pub max_relayed_bytes: usize,
     shared: &'a Shared,
     now_ms: i64,
+}
+
+/// When a pipeline's first script started, and by when the next command must be called.
+#[derive(Clone, Copy)]
+pub struct ScriptTime {
+    pub since: Duration,
+    pub deadline: Duration,
 }
 
 /// Runs a pipeline. A remote key space runs only the transaction or command that needed it.
@@ -90,7 +103,9 @@ pub fn execute(
     let mut executor = Executor {
         keyspace,
         database: pipeline.database,
-        scripts_since: None,
+        script_time: None,
+        max_reply_bytes: MAX_RESPONSE_BYTES,
+        max_relayed_bytes: MAX_RESPONSE_BYTES.max(pipeline.max_reply_bytes as usize),
         shared,
         now_ms: now_ms as i64,
     };
@@ -114,10 +129,11 @@ pub fn execute(
 pub fn reply_on_error(result: Result, out: &mut Vec<u8>, start: usize) -> Result {
     let Err(failure) = result else { return Ok(()) };
     out.truncate(start);
-    let Failure::Reply(text) = failure else {
+    let (Failure::Reply(_) | Failure::ReplyTooLarge(_) | Failure::RemovalTooLarge(_)) = failure
+    else {
         return Err(failure);
     };
-    Reply::new(out, Version::Resp2).error(text);
+    Reply::new(out, Version::Resp2).error(failure);
     Ok(())
 }
 
@@ -142,8 +158,8 @@ impl Executor<'_> {
             reply_on_error(refusal_as_reply(result), &mut replies.output, start)?;
             replies.count += 1;
             let is_slow = self
-                .scripts_since
-                .is_some_and(|it| (self.shared.stopwatch)() > it + MAX_SCRIPT_SHARE);
+                .script_time
+                .is_some_and(|it| (self.shared.stopwatch)() > it.since + MAX_SCRIPT_SHARE);
             if is_slow
                 || self.keyspace.is_full()
                 || replies.output.len() >= MAX_OUTPUT_BYTES
@@ -211,13 +227,14 @@ impl Executor<'_> {
             database: self.database,
             now_ms: self.now_ms,
             shared: self.shared,
+            max_reply_bytes: self.max_reply_bytes,
         };
         match spec.run {
             Run::Key(run) => self.keyspace.run_on_key(run, &mut call),
             Run::Keys(run) | Run::NoKey(run) | Run::Script(run) => {
                 self.atomically(&mut |executor| {
                     run(executor, &mut call)?;
-                    check_reply_size(call.reply.out.len() - start)
+                    check_reply_within(call.reply.out.len() - start, call.max_reply_bytes)
                 })
             }
         }
@@ -240,12 +257,14 @@ impl Executor<'_> {
             let mut inner = Executor {
                 keyspace,
                 database: self.database,
-                scripts_since: self.scripts_since,
+                script_time: self.script_time,
+                max_reply_bytes: self.max_reply_bytes,
+                max_relayed_bytes: self.max_relayed_bytes,
                 shared: self.shared,
                 now_ms: self.now_ms,
             };
             let result = body(&mut inner);
-            (self.database, self.scripts_since) = (inner.database, inner.scripts_since);
+            (self.database, self.script_time) = (inner.database, inner.script_time);
             result
         })
     }

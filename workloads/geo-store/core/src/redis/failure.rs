@@ -20,6 +20,14 @@ pub enum Failure {
     /// An error for the client, which starts with its code.
     #[error("{0}")]
     Reply(Cow<'static, str>),
+    /// A reply exceeds this limit. Like the next one, it is an error for the client, and aborts a script.
+    #[error("ERR the reply exceeds {0} bytes; read less at a time")]
+    ReplyTooLarge(usize),
+    /// The tombstones of a removed range exceed this limit.
+    #[error(
+        "OOM the removed range exceeds {0} bytes; remove less at a time, delete the key, or raise spec.resources.requests.memory"
+    )]
+    RemovalTooLarge(usize),
     /// The command could have several winners. It fails its whole transaction or script.
     #[error("ERR {MULTIPLE_WINNERS}")]
     MultipleWinners,
@@ -102,11 +110,12 @@ pub fn quoted(argument: &[u8]) -> Cow<'_, str> {
 pub const BULK_BYTES: usize = 6;
 
 pub fn check_reply_size(bytes: usize) -> Result {
-    if bytes > MAX_RESPONSE_BYTES {
-        return Err(format!(
-            "ERR the reply exceeds {MAX_RESPONSE_BYTES} bytes; read less at a time"
-        )
-        .into());
+    check_reply_within(bytes, MAX_RESPONSE_BYTES)
+}
+
+pub fn check_reply_within(bytes: usize, max_bytes: usize) -> Result {
+    if bytes > max_bytes {
+        return Err(Failure::ReplyTooLarge(max_bytes));
     }
     Ok(())
 }

@@ -9,7 +9,7 @@ use quorate_resp::sorted_set::index_range;
 
 use super::call::{Call, integer};
 use super::executor::Executor;
-use super::failure::{BULK_BYTES, Failure, Result, SYNTAX, check_reply_size};
+use super::failure::{BULK_BYTES, Failure, Result, SYNTAX, check_reply_within};
 use crate::api::DataType::List;
 use crate::replica::{Collections, KeyAccess, batches};
 
@@ -31,7 +31,7 @@ pub fn pop(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
     let (count, list, is_back) = (call.pop_count()?, key.collections()?, call.name == "rpop");
     let len = list.count(List)?;
     let ranks = list.end(List, count, is_back)?;
-    let mut values = elements(list, ranks.clone())?;
+    let mut values = elements(list, ranks.clone(), call)?;
     if is_back {
         values.reverse();
     }
@@ -40,21 +40,21 @@ pub fn pop(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
         (_, 0) => call.reply.null_array(),
         _ => call.strings(&values)?,
     }
-    Ok(list.remove_ranks(List, ranks)?)
+    call.remove_ranks(list, List, ranks)
 }
 
 /// `LINDEX key index`
 pub fn lindex(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
     let list = key.collections()?;
     let ranks = selected(list, call)?;
-    call.optional(elements(list, ranks)?.pop().as_deref())
+    call.optional(elements(list, ranks, call)?.pop().as_deref())
 }
 
 /// `LRANGE key start stop`
 pub fn lrange(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
     let list = key.collections()?;
     let ranks = selected(list, call)?;
-    call.strings(&elements(list, ranks)?)
+    call.strings(&elements(list, ranks, call)?)
 }
 
 /// `LTRIM key start stop`
@@ -62,8 +62,8 @@ pub fn ltrim(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
     let list = key.collections()?;
     let kept = selected(list, call)?;
     let len = list.count(List)?;
-    list.remove_ranks(List, kept.end..len)?;
-    list.remove_ranks(List, 0..kept.start)?;
+    call.remove_ranks(list, List, kept.end..len)?;
+    call.remove_ranks(list, List, 0..kept.start)?;
     call.ok()
 }
 
@@ -144,7 +144,7 @@ pub fn lremat(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
     let list = key.collections()?;
     let index = integer(&call.args[2])?;
     let ranks = index_range(index, index, list.count(List)?);
-    let is_there = elements(list, ranks.clone())?.pop().as_deref() == call.args.get(3);
+    let is_there = elements(list, ranks.clone(), call)?.pop().as_deref() == call.args.get(3);
     if is_there {
         list.remove_ranks(List, ranks)?;
     }
@@ -168,13 +168,17 @@ fn selected(list: &mut dyn Collections, call: &Call<'_>) -> Result<Range<usize>>
     ))
 }
 
-fn elements(list: &mut dyn Collections, ranks: Range<usize>) -> Result<Vec<Bytes>> {
+fn elements(
+    list: &mut dyn Collections,
+    ranks: Range<usize>,
+    call: &Call<'_>,
+) -> Result<Vec<Bytes>> {
     let (mut values, mut bytes) = (Vec::new(), 0);
     for batch in batches(ranks) {
         for (_, name) in list.members(List, batch)? {
             let value = list.child(List, &name)?;
             values.extend(value.inspect(|it| bytes += it.len() + BULK_BYTES));
-            check_reply_size(bytes)?;
+            check_reply_within(bytes, call.max_reply_bytes)?;
         }
     }
     Ok(values)

@@ -4,7 +4,7 @@ use quorate_store::Read;
 
 use super::call::{Call, total};
 use super::executor::{KeyCommand, Keyspace, Mode, outcome_bytes};
-use super::failure::{Failure, Result, check_reply_size};
+use super::failure::{Failure, Result, check_reply_size, check_reply_within};
 use crate::api::{Command, Operation, Outcome};
 use crate::causal::{Dot, Partition};
 use crate::database::stored_key;
@@ -12,8 +12,10 @@ use crate::partition_set::PartitionSet;
 use crate::pipeline::Publication;
 use crate::replica::{Delta, KeyHash, Replica};
 
-/// After this many bytes of updates a pipeline stops early, and a script that goes on writing is undone.
+/// After this many bytes of updates a pipeline stops early.
 const MAX_DELTA_BYTES: usize = 16 << 20;
+/// What a write counts as besides its delta, for its record in the undo journal.
+const JOURNAL_BYTES: usize = 128;
 
 pub struct LocalKeyspace<'a, S> {
     pub replica: &'a mut Replica<S>,
@@ -62,6 +64,10 @@ impl<S: Read> Keyspace for LocalKeyspace<'_, S> {
         self.delta_bytes > MAX_DELTA_BYTES
     }
 
+    fn written_bytes(&self) -> usize {
+        self.delta_bytes + self.deltas.len() * JOURNAL_BYTES
+    }
+
     fn refuses_conditional_writes(&self) -> bool {
         self.refuses_conditional_writes
     }
@@ -81,7 +87,7 @@ impl<S: Read> Keyspace for LocalKeyspace<'_, S> {
             .replica
             .access(&key, hash, self.is_stable, self.now_ms, |key| {
                 run(key, call)?;
-                check_reply_size(call.reply.out.len() - start)
+                check_reply_within(call.reply.out.len() - start, call.max_reply_bytes)
             })?;
         self.add(deltas);
         Ok(())

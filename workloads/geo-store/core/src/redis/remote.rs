@@ -153,6 +153,10 @@ impl Keyspace for RemoteKeyspace<'_> {
     fn is_full(&self) -> bool {
         false
     }
+
+    fn written_bytes(&self) -> usize {
+        0
+    }
 }
 
 /// A key whose replica may run release 3.

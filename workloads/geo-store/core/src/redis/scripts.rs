@@ -1,22 +1,18 @@
 //! `EVAL`. The listener replaces the SHA-1 of an `EVALSHA` with the script's source.
 
 use std::cell::OnceCell;
-use std::time::Duration;
 
 use quorate_lua::{Abort, Host, Interpreter, key_count};
 use quorate_resp::{Args, Version};
 
 use super::Shared;
 use super::call::Call;
-use super::executor::{Executor, Mode, Run, Spec, reply_on_error};
+use super::executor::{Executor, Mode, Run, ScriptTime, Spec, reply_on_error};
 use super::failure::{Failure, Result};
+use super::script_limits::{MAX_IDLE_TIME, MAX_TIME, ScriptLimits, idle_time};
 
 /// The Redis version whose replies are imitated. Clients choose their commands by it.
 pub const REDIS_VERSION: &str = "7.0.15";
-const MAX_HEAP_BYTES: usize = 16 << 20;
-/// A local script stops its member's replication, so it must end before peers take that for a failure.
-const LOCAL_TIME_LIMIT: Duration = Duration::from_secs(1);
-const REMOTE_TIME_LIMIT: Duration = Duration::from_secs(30);
 
 thread_local! {
     /// An interpreter cannot move between threads. It only caches compiled scripts.
@@ -37,7 +33,7 @@ pub fn check_script(source: &[u8], shared: &Shared) -> Result {
 fn start(shared: &Shared) -> Result<Interpreter> {
     let seed = (shared.stopwatch)().as_nanos() as u64;
     Ok(Interpreter::new(
-        MAX_HEAP_BYTES,
+        ScriptLimits::MIN.heap_bytes,
         shared.stopwatch,
         seed,
         REDIS_VERSION,
@@ -58,52 +54,83 @@ pub fn eval(executor: &mut Executor<'_>, call: &mut Call<'_>) -> Result {
 fn run(interpreter: &Interpreter, executor: &mut Executor<'_>, call: &mut Call<'_>) -> Result {
     let keys = key_count(call.args)?;
     let script = interpreter.load(&call.args[1], false)?;
-    let (limit, writes) = match executor.keyspace.mode() {
-        Mode::Local => (LOCAL_TIME_LIMIT, "were undone"),
-        _ => (REMOTE_TIME_LIMIT, "remain, because they span members"),
+    let shared = call.shared;
+    let is_isolated = executor.keyspace.mode() == Mode::Local;
+    let (mut limits, idle_time) = if is_isolated {
+        (shared.script_limits, MAX_IDLE_TIME)
+    } else {
+        (ScriptLimits::MIN, MAX_TIME)
     };
-    let deadline = *executor
-        .scripts_since
-        .get_or_insert_with(call.shared.stopwatch)
-        + limit;
+    limits.reply_bytes = limits.reply_bytes.min(executor.max_relayed_bytes);
+    (executor.max_reply_bytes, call.max_reply_bytes) = (limits.reply_bytes, limits.reply_bytes);
+    let time = *executor.script_time.get_or_insert_with(|| {
+        let since = (shared.stopwatch)();
+        let deadline = since + idle_time;
+        ScriptTime { since, deadline }
+    });
     let mut host = ScriptHost {
         executor,
+        interpreter,
+        shared,
+        limits,
         may_write: call.name == "eval" && !script.flags.no_writes,
         has_read: false,
         failure: None,
     };
-    let result = interpreter.run(
+    let start = call.reply.out.len();
+    interpreter.set_spare_bytes(limits.heap_bytes - ScriptLimits::MIN.heap_bytes);
+    let mut result = interpreter.run(
         &script,
         (keys, call.args.from(3)),
-        deadline,
+        time.deadline,
         &mut host,
         &mut call.reply,
     );
+    if call.reply.out.len() - start > limits.reply_bytes {
+        result = result.and(Err(Abort::Reply));
+    }
     // A script's SELECT does not outlast it.
     host.executor.database = call.database;
-    result.map_err(|abort| match (host.failure, abort) {
-        (Some(failure), _) => failure,
-        (None, Abort::Time) => {
-            format!("ERR Script ran for more than {limit:?}. Its writes {writes}.").into()
-        }
-        (None, abort) => {
-            let limit = match abort {
-                Abort::Reply => "a reply (8 MiB)",
-                Abort::Writes => "its writes (16 MiB)",
-                _ => "its heap (16 MiB)",
-            };
-            format!("OOM Script exceeded the memory limit of {limit}. Its writes {writes}.").into()
-        }
+    result.map_err(|abort| {
+        host.failure.unwrap_or_else(|| {
+            let error = limits.describe(abort, is_isolated);
+            (shared.on_abort)(&error);
+            error.into()
+        })
     })
 }
 
 struct ScriptHost<'a, 'e> {
     executor: &'a mut Executor<'e>,
+    interpreter: &'a Interpreter,
+    shared: &'a Shared,
+    limits: ScriptLimits,
     may_write: bool,
     /// Whether it has read stored data, which makes its later writes conditional.
     has_read: bool,
     /// What aborted the script, unless that was a limit.
     failure: Option<Failure>,
+}
+
+impl ScriptHost<'_, '_> {
+    /// Every member allows the writes of a full step, however many commands made them.
+    fn is_over_write_limit(&self) -> bool {
+        let keyspace = &self.executor.keyspace;
+        keyspace.is_full() && keyspace.written_bytes() > self.limits.write_bytes
+    }
+
+    /// Gives an isolated script time until its next command, after a reply of this size.
+    fn extend_deadline(&mut self, reply_bytes: usize) {
+        let heap_bytes = self.interpreter.bytes() + reply_bytes;
+        let held_bytes = heap_bytes + self.executor.keyspace.written_bytes();
+        let time = self.executor.script_time.as_mut();
+        let time = time.expect("a script is running");
+        let deadline = (self.shared.stopwatch)() + idle_time(heap_bytes);
+        time.deadline = deadline.min(time.since + MAX_TIME);
+        self.interpreter.set_deadline(time.deadline);
+        self.shared
+            .note_progress(time.since, time.deadline, held_bytes);
+    }
 }
 
 impl Host for ScriptHost<'_, '_> {
@@ -122,7 +149,7 @@ impl Host for ScriptHost<'_, '_> {
             Some(Ok(spec)) if spec.writes && !self.may_write => {
                 Err("ERR Write commands are not allowed from read-only scripts.".into())
             }
-            Some(Ok(spec)) if spec.writes && self.executor.keyspace.is_full() => {
+            Some(Ok(spec)) if spec.writes && self.is_over_write_limit() => {
                 return Err(Abort::Writes);
             }
             Some(Ok(spec))
@@ -137,6 +164,16 @@ impl Host for ScriptHost<'_, '_> {
                 self.executor.run(&spec, args, version, out)
             }),
         };
+        match result {
+            Err(Failure::ReplyTooLarge(limit)) if limit == self.limits.reply_bytes => {
+                return Err(Abort::Reply);
+            }
+            Err(Failure::RemovalTooLarge(_)) => return Err(Abort::Writes),
+            _ => {}
+        }
+        if self.executor.keyspace.mode() == Mode::Local {
+            self.extend_deadline(out.len() - start);
+        }
         self.failure = reply_on_error(result, out, start).err();
         // Any abort ends the script in a way that `pcall` cannot catch.
         if self.failure.is_some() {

@@ -7,7 +7,7 @@ use quorate_resp::double;
 use quorate_resp::sorted_set::{Add, Interval, RangeQuery, index_range};
 
 use super::call::Call;
-use super::failure::{BULK_BYTES, Result, check_reply_size};
+use super::failure::{BULK_BYTES, Result, check_reply_within};
 use crate::api::DataType::SortedSet;
 use crate::replica::{Collections, KeyAccess, batches};
 
@@ -104,7 +104,7 @@ pub fn remove_range(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
     let set = key.collections()?;
     let ranks = ranks(set, &Interval::parse(call.name, call.args)?)?;
     call.count(ranks.len())?;
-    Ok(set.remove_ranks(SortedSet, ranks)?)
+    call.remove_ranks(set, SortedSet, ranks)
 }
 
 /// `ZPOPMIN key [count]` and `ZPOPMAX key [count]`
@@ -116,7 +116,7 @@ pub fn pop(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
     );
     let ranks = set.end(SortedSet, count, is_max)?;
     reply_members(set, call, ranks.clone(), is_max, true)?;
-    Ok(set.remove_ranks(SortedSet, ranks)?)
+    call.remove_ranks(set, SortedSet, ranks)
 }
 
 fn reply_members(
@@ -131,7 +131,7 @@ fn reply_members(
     for batch in batches(ranks) {
         for (score, name) in set.members(SortedSet, batch)? {
             bytes += name.len() + BULK_BYTES;
-            check_reply_size(bytes)?;
+            check_reply_within(bytes, call.max_reply_bytes)?;
             members.push((score, name));
         }
     }

@@ -17,8 +17,15 @@ pub struct WriteBuffer<S> {
     /// Ranges that were deleted before any of `writes`.
     deleted: Vec<(Bytes, Bytes)>,
     writes: WriteMap,
-    /// For each open scope, what its first write of a key replaced.
-    scopes: Vec<BTreeMap<Bytes, Option<Write>>>,
+    scopes: Vec<Scope>,
+}
+
+/// What undoes the writes of an open scope.
+struct Scope {
+    /// What its first write of a key replaced.
+    replaced: BTreeMap<Bytes, Option<Write>>,
+    /// The number of deleted ranges when it began.
+    deleted: usize,
 }
 
 impl<S: Read> WriteBuffer<S> {
@@ -91,7 +98,10 @@ impl<S: Read> WriteBuffer<S> {
 
     /// Opens a scope. Scopes nest, and end before the next batch.
     pub fn begin_scope(&mut self) {
-        self.scopes.push(BTreeMap::new());
+        self.scopes.push(Scope {
+            replaced: BTreeMap::new(),
+            deleted: self.deleted.len(),
+        });
     }
 
     /// Buffers a write that the open scopes can undo. They keep one old value per key, because a
@@ -99,17 +109,34 @@ impl<S: Read> WriteBuffer<S> {
     pub fn write_in_scope(&mut self, key: Bytes, write: Write) {
         let replaced = self.write(key.clone(), write);
         if let Some(scope) = self.scopes.last_mut() {
-            scope.entry(key).or_insert(replaced);
+            scope.replaced.entry(key).or_insert(replaced);
         }
+    }
+
+    /// Deletes a range in a way that the open scopes can undo.
+    pub fn delete_range_in_scope(&mut self, start: Bytes, end: Bytes) {
+        let written: Vec<_> = {
+            let sorted = self.writes.sorted();
+            let range = sorted.range(start.clone()..end.clone());
+            range.map(|(key, _)| key.clone()).collect()
+        };
+        for key in written {
+            self.write_in_scope(key, None);
+        }
+        self.deleted.push((start, end));
     }
 
     /// Closes the innermost scope.
     pub fn end_scope(&mut self, undoes: bool) {
-        for (key, replaced) in self.scopes.pop().expect("a scope is open") {
+        let scope = self.scopes.pop().expect("a scope is open");
+        if undoes {
+            self.deleted.truncate(scope.deleted);
+        }
+        for (key, replaced) in scope.replaced {
             if undoes {
                 self.undo(key, replaced);
             } else if let Some(outer) = self.scopes.last_mut() {
-                outer.entry(key).or_insert(replaced);
+                outer.replaced.entry(key).or_insert(replaced);
             }
         }
     }

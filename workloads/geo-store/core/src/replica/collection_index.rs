@@ -18,9 +18,12 @@ use super::rank_tree::{RankTree, damaged};
 use super::row::Row;
 use super::table::{Record, Table};
 use super::{keys, metadata};
+use crate::api::DataType;
 
 /// How many rows a change of the mask holds in decoded form at a time.
 const CHUNK_ROWS: usize = 1024;
+/// A smaller order is never cleared, because a deleted range slows the store's reads down.
+const MIN_CLEARED_MEMBERS: u64 = 4096;
 
 /// The first row of an index. An empty one is not stored.
 #[derive(Debug, Default)]
@@ -143,6 +146,12 @@ impl<S: Read> Table<S> {
         if masks[0] == masks[1] {
             return Ok(());
         }
+        let mut cleared = Vec::new();
+        for data_type in [DataType::SortedSet, DataType::List] {
+            if self.clear_if_hidden(Collection { head, data_type }, masks[1])? {
+                cleared.push(data_type);
+            }
+        }
         let end = keys::subtree_end(head);
         let mut next = Some(head.clone());
         while let Some(start) = next {
@@ -150,12 +159,40 @@ impl<S: Read> Table<S> {
             (records, next) = self.records(&start, &end, CHUNK_ROWS)?;
             for Record { key, mut row, .. } in records {
                 if let Some(collection) = Collection::of_child(&key) {
-                    let change = masks.map(|mask| collection.element(&key, &mut row, mask));
-                    self.change_element(collection, &key, change)?;
+                    let [old, new] = masks.map(|mask| collection.element(&key, &mut row, mask));
+                    let old = old.filter(|_| !cleared.contains(&collection.data_type));
+                    self.change_element(collection, &key, [old, new])?;
                 }
             }
         }
         Ok(())
+    }
+
+    /// Empties a large order if `mask` hides most of it, and returns whether it has. Removing each
+    /// member would hold all of its pages in memory.
+    fn clear_if_hidden(
+        &mut self,
+        collection: Collection<'_>,
+        mask: &Mask,
+    ) -> Result<bool, StateError> {
+        let mut summary = self.summary(collection)?;
+        if summary.count < MIN_CLEARED_MEMBERS {
+            return Ok(false);
+        }
+        let (rows, mut visible) = (collection.rows(), 0);
+        self.buffer
+            .scan(&rows.start, &rows.end, &mut |key, value| {
+                let mut row = Record::decode(key, value)?.row;
+                visible += u64::from(collection.element(key, &mut row, mask).is_some());
+                Ok(true)
+            })?;
+        if visible >= summary.count / 2 {
+            return Ok(false);
+        }
+        summary.tree.clear(&mut self.buffer);
+        summary.count = 0;
+        self.write_summary(summary);
+        Ok(true)
     }
 
     fn change_element(

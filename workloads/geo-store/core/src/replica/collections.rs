@@ -63,14 +63,13 @@ pub trait Collections {
     fn child(&mut self, data_type: DataType, name: &[u8]) -> Result<Option<Bytes>>;
     /// Removes a child, and returns whether it existed.
     fn remove_child(&mut self, data_type: DataType, name: &[u8]) -> Result<bool>;
-    /// Removes the children with these ranks.
+    /// The size of the rows that the transaction has saved.
+    fn saved_bytes(&self) -> usize;
+    /// Removes the children with the ranks of one of the [`batches`].
     fn remove_ranks(&mut self, data_type: DataType, ranks: Range<usize>) -> Result<()> {
-        // From the high end, so that the remaining ranks stay the same.
-        for batch in batches(ranks).rev() {
-            for (_, name) in self.members(data_type, batch)? {
-                if !self.remove_child(data_type, &name)? {
-                    return Err(damaged().into());
-                }
+        for (_, name) in self.members(data_type, ranks)? {
+            if !self.remove_child(data_type, &name)? {
+                return Err(damaged().into());
             }
         }
         Ok(())
@@ -161,6 +160,10 @@ impl<S: Read> Collections for Transaction<'_, S> {
         self.save(&mut child)?;
         self.seal_at(DELTA_BYTES);
         Ok(true)
+    }
+
+    fn saved_bytes(&self) -> usize {
+        self.saved_bytes
     }
 
     fn set_score(&mut self, member: &[u8], score: f64, increments: bool) -> Result<()> {

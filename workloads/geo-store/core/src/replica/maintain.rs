@@ -3,6 +3,8 @@
 //! Every replica prunes stable tombstones and dependencies by itself. Expiry, folding and the removal of unused markers are
 //! updates: one replica makes them, and the others receive the deltas.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use quorate_store::{Read, StateError};
 
@@ -17,6 +19,8 @@ use crate::causal::{Partition, is_running};
 const SEEK_ROWS: usize = 32;
 /// A row is charged as one more for each this many bytes, so that large values do not lengthen a pass.
 const BYTES_PER_ROW: usize = 1024;
+/// The rows that one step of deleting a large key is charged as.
+const STEP_ROWS: usize = 4096;
 
 /// One call of [`Replica::maintain`].
 pub struct Pass<'a, S> {
@@ -68,7 +72,7 @@ impl<'a, S: Read> Pass<'a, S> {
                 if record.key < deleted_until {
                     continue;
                 }
-                if self.maintenance.deletes_expired && self.expire(&record)? {
+                if self.maintenance.deletes_expired && self.expire(&record, &Bytes::new())? {
                     deleted_until = keys::subtree_end(&record.key);
                 } else {
                     self.maintain_row(leaf, record)?;
@@ -78,7 +82,25 @@ impl<'a, S: Read> Pass<'a, S> {
                 self.replica.table.indexes[at].schedule.pause(next);
             }
         }
+        if self.maintenance.deletes_expired {
+            self.continue_deletions(max_rows.div_ceil(STEP_ROWS))?;
+        }
         Ok(self.deltas)
+    }
+
+    fn continue_deletions(&mut self, max_steps: usize) -> Result<(), StateError> {
+        for _ in 0..max_steps {
+            let Some((head, from)) = self.deleting().pop_first() else {
+                break;
+            };
+            let head = self.replica.table.get(head)?;
+            self.expire(&head, &from)?;
+        }
+        Ok(())
+    }
+
+    fn deleting(&mut self) -> &mut BTreeMap<Bytes, Bytes> {
+        &mut self.replica.table.indexes[usize::from(self.partition)].deleting
     }
 
     fn environment(&self) -> Environment<'a> {
@@ -89,8 +111,11 @@ impl<'a, S: Read> Pass<'a, S> {
         }
     }
 
-    /// Deletes an expired key, or the expired contents that its masks hide. Returns whether that changed the key.
-    fn expire(&mut self, head: &Record) -> Result<bool, StateError> {
+    /// Takes a step in deleting an expired key, or the contents that its masks hide. Returns whether the key is changing.
+    fn expire(&mut self, head: &Record, from: &Bytes) -> Result<bool, StateError> {
+        if self.deleting().contains_key(&head.key) {
+            return Ok(true);
+        }
         let frontier = self.maintenance.frontier;
         let is_expired = head.row.is_expired(self.maintenance.confirmed_ms);
         if !is_expired && !head.row.has_stable_masks(frontier) {
@@ -98,15 +123,18 @@ impl<'a, S: Read> Pass<'a, S> {
         }
         let key = keys::user_key(&head.key).ok_or_else(|| malformed(&head.key))?;
         let environment = self.environment();
-        let ((), deltas, _) = self.replica.transact(key, environment, |transaction| {
+        let (next, deltas, _) = self.replica.transact(key, environment, |transaction| {
             if is_expired {
-                transaction.delete(head.clone())
+                transaction.delete_step(from, &|_| true)
             } else {
-                transaction.purge_hidden(frontier)
+                transaction.purge_hidden(frontier, from)
             }
         })?;
         let has_changed = !deltas.is_empty();
         self.deltas.extend(deltas);
+        if let Some(next) = next {
+            self.deleting().insert(head.key.clone(), next);
+        }
         Ok(has_changed)
     }
 

@@ -4,13 +4,17 @@
 //! mask entry to the head row, with the expiry time and the hidden dots. A renewal that arrives
 //! later lifts the mask. Once the mask is causally stable no renewal can still arrive, and
 //! maintenance deletes what it hides.
+//!
+//! The deletion of a large key uses a mask too. It has the time 0, which no renewal precedes.
 
+use bytes::Bytes;
 use quorate_store::{Read, StateError};
 
-use super::entry::Entry;
+use super::entry::{Entry, Kind};
 use super::expiry::Role;
 use super::mask::Mask;
 use super::row::Row;
+use super::table::Record;
 use super::transaction::Transaction;
 use crate::causal::VersionVector;
 use crate::planted::planted;
@@ -84,38 +88,58 @@ impl<S: Read> Transaction<'_, S> {
                     || entry.role() == Some(Role::Mask))
             });
         }
+        head.row.remove_expiry(self.dot);
+        self.hide(head, time)
+    }
+
+    /// Hides what is left of a key that is too large to delete at once.
+    pub fn hide_deleted(&mut self) -> Result<(), StateError> {
+        // The mask must not list the dot of the request's later writes.
+        self.seal_at(0);
+        let mut head = self.head().clone();
+        head.row
+            .remove(self.dot, |entry| entry.id.kind == Kind::Expiry);
+        self.hide(head, 0)
+    }
+
+    /// Saves the head row with a mask for all of the key's contents.
+    fn hide(&mut self, mut head: Record, time: u64) -> Result<(), StateError> {
         let mut dots = VersionVector::default();
-        self.visit_subtree(head.clone(), &mut |_, record| {
-            for entry in record.row.expirable() {
+        self.visit_subtree(&head, &mut |row| {
+            for entry in row.expirable() {
                 dots.advance(entry.dot());
             }
-            Ok(())
         })?;
         let mut mask = self.expiry_entry(Role::Mask, time, &dots);
         mask.id = head.row.free_id(mask.id);
-        head.row.remove_expiry(self.dot);
         head.row.put(mask);
         self.save(&mut head)?;
         Ok(())
     }
 
-    /// Deletes what stable masks hide. The masks are removed only when that deletion is stable,
-    /// because a replica may receive the head row before the others.
-    pub fn purge_hidden(&mut self, frontier: &VersionVector) -> Result<(), StateError> {
+    /// Deletes what stable masks hide, by [`Transaction::delete_step`]. The masks are removed only
+    /// when that deletion is stable, because a replica may receive the head row before the others.
+    pub fn purge_hidden(
+        &mut self,
+        frontier: &VersionVector,
+        from: &Bytes,
+    ) -> Result<Option<Bytes>, StateError> {
         let mut head = self.head().clone();
-        let (mask, mut is_purged) = (head.row.mask.clone(), true);
-        self.visit_subtree(head.clone(), &mut |_, record| {
-            let mut hidden = record.row.entries.iter().filter(|entry| mask.hides(entry));
-            is_purged &=
-                hidden.all(|it| !it.is_live() && it.dots().all(|dot| frontier.covers(dot)));
-            Ok(())
-        })?;
+        let mask = head.row.mask.clone();
+        let mut is_purged = from.is_empty();
+        if is_purged {
+            self.visit_subtree(&head, &mut |row| {
+                let mut hidden = row.entries.iter().filter(|entry| mask.hides(entry));
+                is_purged &=
+                    hidden.all(|it| !it.is_live() && it.dots().all(|dot| frontier.covers(dot)));
+            })?;
+        }
         if !is_purged {
-            return self.delete_matching(head, &|entry| mask.hides(entry));
+            return self.delete_step(from, &|entry| mask.hides(entry));
         }
         head.row
             .remove(self.dot, |entry| entry.role() == Some(Role::Mask));
         self.save(&mut head)?;
-        Ok(())
+        Ok(None)
     }
 }

@@ -18,7 +18,7 @@
 //! | `entry`, `row`, `value`, `fold`, `clock` | the CRDT state, its join and its meaning |
 //! | `codec`, `encoding`, `keys`, `metadata` | the stored and replicated format |
 //! | `buffer`, `write_map`, `table`, `versions`, `schedule`, `tombstone_runs`, `change_log`, `prefetch` | buffered writes, batched reads, and the indexes in memory |
-//! | `validate`, `steps`, `transaction`, `reader`, `query`, `tree`, `counters`, `sets`, `registers`, `expiry`, `mask` | client requests |
+//! | `validate`, `steps`, `transaction`, `reader`, `query`, `tree`, `deletion`, `counters`, `sets`, `registers`, `expiry`, `mask` | client requests |
 //! | `key_access`, `collections`, `float`, `decimal`, `journal`, `watched` | Redis commands |
 //! | `collection_index`, `rank_tree`, `backfill` | the stored counts and order of collections |
 //! | `merge`, `pages`, `changes`, `read_set`, `conflicts`, `maintain` | peers' data, and background work |
@@ -36,6 +36,7 @@ mod collections;
 mod conflicts;
 mod counters;
 mod decimal;
+mod deletion;
 mod encoding;
 mod entry;
 mod expiry;
@@ -370,6 +371,7 @@ impl<S: Read> Replica<S> {
             }
         }
         self.table.save_checkpoints();
+        self.table.deleted_bytes = 0;
         self.table.buffer.take_batch()
     }
 

@@ -241,6 +241,12 @@ impl RankTree {
         Ok(())
     }
 
+    /// Removes all members without reading them.
+    pub fn clear<S: Read>(&mut self, buffer: &mut WriteBuffer<S>) {
+        buffer.delete_range_in_scope(self.page_key(0), self.page_key(self.last_page + 1));
+        self.root = Bytes::new();
+    }
+
     /// Writes the pages below a page, and returns its new contents.
     fn updated<S: Read>(
         &mut self,

@@ -2,7 +2,7 @@
 //! schedule, the change log and the indexes of collections.
 
 use std::cell::RefCell;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::hash::Hasher;
 
 use bytes::Bytes;
@@ -84,6 +84,8 @@ pub struct Index {
     pub stats: ReplicaStats,
     pub key_counts: KeyCounts,
     pub schedule: Schedule,
+    /// The head rows of the large keys that maintenance is deleting, and where it continues.
+    pub deleting: BTreeMap<Bytes, Bytes>,
     pub change_log: ChangeLog,
     pub checkpoint: Checkpoint,
     /// The checkpoint in the store.
@@ -98,6 +100,7 @@ impl Index {
             stats: ReplicaStats::default(),
             key_counts: KeyCounts::default(),
             schedule: Schedule::default(),
+            deleting: BTreeMap::new(),
             change_log: ChangeLog::new(change_log_bytes),
             checkpoint: Checkpoint::default(),
             saved_checkpoint: Checkpoint::default(),
@@ -214,6 +217,8 @@ pub struct Table<S> {
     pub min_tombstone_run: usize,
     /// The head rows and types of the collections whose index a request waits for.
     pub awaited: VecDeque<(Bytes, DataType)>,
+    /// The size of the tombstones that deleted keys have added to the next batch.
+    pub deleted_bytes: usize,
     /// Whether this process has called [`metadata::mark_redis_types`].
     has_redis_types: bool,
 }
@@ -252,6 +257,7 @@ impl<S: Read> Table<S> {
             tombstone_runs: RefCell::default(),
             min_tombstone_run: config.min_tombstone_run,
             awaited: VecDeque::new(),
+            deleted_bytes: 0,
             has_redis_types: false,
         };
         (0..layout.partitions()).try_for_each(|partition| table.load_checkpoint(partition))?;

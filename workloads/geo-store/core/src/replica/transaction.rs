@@ -55,6 +55,8 @@ pub struct Transaction<'a, S> {
     changes: Vec<(Bytes, Vec<Entry>)>,
     change_bytes: usize,
     written_bytes: usize,
+    /// Like `written_bytes`, with the deletions.
+    pub saved_bytes: usize,
     deltas: Vec<Delta>,
 }
 
@@ -104,6 +106,7 @@ impl<S: Read> Replica<S> {
             changes: Vec::new(),
             change_bytes: 0,
             written_bytes: 0,
+            saved_bytes: 0,
             deltas: Vec::new(),
         };
         transaction.table.buffer.begin_scope();
@@ -233,6 +236,7 @@ impl<S: Read> Transaction<'_, S> {
             record.stored_bytes()
         };
         self.change_bytes += bytes;
+        self.saved_bytes += bytes;
         Ok(bytes)
     }
 

@@ -1,4 +1,4 @@
-//! Updates of a key's tree of rows: the markers on the path to a write, and the deletion of a subtree.
+//! Updates of a key's tree of rows: the markers on the path to a write.
 //!
 //! Every addition below a collection renews the actor's marker on each ancestor. A marker therefore stands for all earlier
 //! additions of its actor, and may be removed only by a replica that has them all. Otherwise a delete would hide elements that
@@ -7,10 +7,11 @@
 use bytes::Bytes;
 use quorate_store::{Read, StateError};
 
+use super::ReplicaError;
 use super::entry::{Entry, Kind};
+use super::row::Row;
 use super::table::Record;
 use super::transaction::{DELTA_BYTES, Transaction};
-use super::{ReplicaError, keys};
 use crate::api::DataType;
 
 /// A write removes other actors' stable markers once a collection has more than this many.
@@ -105,60 +106,21 @@ impl<S: Read> Transaction<'_, S> {
         true
     }
 
-    /// Removes all observed updates of a row and its descendants.
-    pub fn delete(&mut self, record: Record) -> Result<(), StateError> {
-        self.delete_matching(record, &|_| true)
-    }
-
-    /// Like [`Transaction::delete`], for the entries that match.
-    pub fn delete_matching(
-        &mut self,
-        record: Record,
-        matches: &dyn Fn(&Entry) -> bool,
-    ) -> Result<(), StateError> {
-        let root_length = record.key.len();
-        self.visit_subtree(record, &mut |this, mut record| {
-            if record
-                .row
-                .remove(this.dot, |entry| matches(entry) && this.is_removable(entry))
-            {
-                this.save(&mut record)?;
-            }
-            if record.key.len() > root_length {
-                this.seal_at(DELTA_BYTES);
-            }
-            Ok(())
-        })
-    }
-
     /// Visits a row's descendants, and then the row.
     pub fn visit_subtree(
         &mut self,
-        record: Record,
-        visit: &mut dyn FnMut(&mut Self, Record) -> Result<(), StateError>,
+        record: &Record,
+        visit: &mut dyn FnMut(&Row),
     ) -> Result<(), StateError> {
-        if record
-            .row
-            .entries
-            .iter()
-            .any(|entry| entry.id.kind.is_marker())
-        {
-            let end = keys::subtree_end(&record.key);
-            let chunk_rows = self.config.chunk_rows;
-            let mut next = Some(Bytes::from([&record.key[..], &[0]].concat()));
-            while let Some(start) = next {
-                let descendants;
-                (descendants, next) = self.reader().table.records(&start, &end, chunk_rows)?;
-                for descendant in descendants {
-                    self.reader().observed.add(&descendant.row);
-                    visit(self, descendant)?;
-                }
-            }
-        }
-        visit(self, record)
+        self.visit_descendants(record, &Bytes::new(), &mut |_, descendant| {
+            visit(&descendant.row);
+            Ok(true)
+        })?;
+        visit(&record.row);
+        Ok(())
     }
 
-    fn is_removable(&self, entry: &Entry) -> bool {
+    pub fn is_removable(&self, entry: &Entry) -> bool {
         !entry.id.kind.is_marker() || self.covers(entry.dot())
     }
 

@@ -9,13 +9,13 @@ use axum::Router;
 use axum::body::Body;
 use axum::extract::{FromRequest, Request, State};
 use axum::response::{IntoResponse, Response};
-use futures::TryStreamExt;
+use futures::{StreamExt, TryStreamExt};
 use prost::Message;
 use quorate_geo_store_core::api::{Error, MAX_REQUEST_BYTES, WriteLevel};
 use quorate_geo_store_core::proto::bounds::{self, ClientMessage};
 use quorate_geo_store_core::proto::{request, response, v1};
 use quorate_grpc::unary::{self, ReadError, Unary};
-use quorate_server_base::http::admission::ConnectionUsage;
+use quorate_server_base::http::admission::{Admitted, ConnectionUsage};
 use quorate_server_base::http::refusal::{Classified, cause_of_grpc_code};
 use quorate_server_base::http::route_table::RouteTable;
 use quorate_server_base::refusals::Cause;
@@ -73,8 +73,8 @@ impl IntoResponse for CallError {
     }
 }
 
-/// Extracts a call's request message.
-struct Call<M>(M, ConnectionUsage);
+/// Extracts a call's request message, which counts until its admission is dropped.
+struct Call<M>(M, ConnectionUsage, Admitted);
 
 impl<M: ClientMessage> FromRequest<Arc<Service>> for Call<M> {
     type Rejection = CallError;
@@ -85,8 +85,8 @@ impl<M: ClientMessage> FromRequest<Arc<Service>> for Call<M> {
             admission: Arc::clone(&service.admission),
             max_request_bytes: MAX_REQUEST_BYTES,
         };
-        match unary.read_bytes(&usage, request.into_body()).await {
-            Ok(bytes) => Ok(Self(bounds::decode(bytes)?, usage)),
+        match unary.read_admitted(&usage, request.into_body()).await {
+            Ok((bytes, admitted)) => Ok(Self(bounds::decode(bytes)?, usage, admitted)),
             Err(ReadError::TooLong) => Err(Error::TooLarge(format!(
                 "the message is longer than {MAX_REQUEST_BYTES} bytes"
             ))
@@ -121,7 +121,7 @@ fn reply(
 
 async fn execute(
     State(service): State<Arc<Service>>,
-    Call(call, usage): Call<v1::ExecuteRequest>,
+    Call(call, usage, _admitted): Call<v1::ExecuteRequest>,
 ) -> Result<Response, CallError> {
     let tokens = service.handle.tokens();
     let mut session = resume(
@@ -141,7 +141,7 @@ async fn execute(
 
 async fn batch(
     State(service): State<Arc<Service>>,
-    Call(call, usage): Call<v1::BatchRequest>,
+    Call(call, usage, _admitted): Call<v1::BatchRequest>,
 ) -> Result<Response, CallError> {
     if call.requests.len() > MAX_BATCH_OPERATIONS {
         return Err(Error::TooLarge(format!(
@@ -171,6 +171,7 @@ async fn batch(
         batch.response_bytes += entry.encoded_len();
         results.push(entry);
     }
+    drop(batch);
     let message = v1::BatchResponse {
         results,
         session: session.token(),
@@ -180,7 +181,7 @@ async fn batch(
 
 async fn scan(
     State(service): State<Arc<Service>>,
-    Call(call, usage): Call<v1::ScanRequest>,
+    Call(call, usage, _admitted): Call<v1::ScanRequest>,
 ) -> Result<Response, CallError> {
     let mut session = resume(&service, WriteLevel::default(), call.read, &call.session)?;
     let (cursor, limit) = request::scan_page(&call);
@@ -195,7 +196,7 @@ async fn scan(
 
 async fn watch(
     State(service): State<Arc<Service>>,
-    Call(call, _): Call<v1::WatchRequest>,
+    Call(call, ..): Call<v1::WatchRequest>,
 ) -> Result<Response, CallError> {
     let session = resume(&service, WriteLevel::default(), call.read, &call.session)?;
     let v1::WatchRequest { key, path, get, .. } = call;
@@ -205,13 +206,14 @@ async fn watch(
     };
     let read = request::key_command(service.handle.tokens(), key.clone(), vec![get])?;
     let watcher = service.watch(session, read).await?;
-    let messages = watcher.into_stream(move |session, item| v1::WatchResponse {
-        item: item.map(|item| response::item(session.handle.tokens(), &key, &path, &item)),
-        session: session.token(),
+    let chunks = watcher.into_stream(move |session, item| {
+        unary::prefixed(&v1::WatchResponse {
+            item: item.map(|item| response::item(session.handle.tokens(), &key, &path, &item)),
+            session: session.token(),
+        })
     });
-    Ok(unary::reply_stream(
-        messages.map_err(|error| CallError::from(error).0),
-    ))
+    let chunks = chunks.map_err(|error| CallError::from(error).0);
+    Ok(unary::reply_chunks(chunks.boxed()))
 }
 
 async fn divergence(

@@ -74,10 +74,10 @@ impl Call {
         body: Body,
     ) -> Result<(Fields, Admitted), ApiError> {
         let (limit, name) = (MAX_REQUEST_BYTES, "the request size limit");
-        let mut admitted =
-            service
-                .admission
-                .admit(&self.usage(), &self.head.headers, limit, "body", name)?;
+        let mut admitted = service
+            .admission
+            .admit(&self.usage(), &self.head.headers, limit, "body", name)
+            .await?;
         let bytes = body::read(body, BODY_TIMEOUT, limit, name).await?;
         admitted.shrink(bytes.len());
         Ok((Fields::parse(&bytes)?, admitted))

@@ -95,6 +95,7 @@ pub async fn batch(
         batch.response_bytes += result.len();
         results.push(result);
     }
+    drop(batch);
     let json = [br#"{"results":["#, &results.join(&b',')[..], b"]}"].concat();
     Ok(call.respond(&service, Ok(json)))
 }
@@ -147,14 +148,13 @@ pub async fn watch(State(service): State<Arc<Service>>, head: Parts) -> Result<R
         (CONTENT_TYPE, "application/x-ndjson".into()),
         (SESSION, watcher.session.token()),
     ];
+    let line = |json: Vec<u8>| Bytes::from([&json[..], b"\n"].concat());
     let values = watcher.into_stream(move |session, item| match item {
-        Some(item) => output::item(session.handle.tokens(), &target, &item),
-        None => br#"{"value":null}"#.into(),
+        Some(item) => line(output::item(session.handle.tokens(), &target, &item)),
+        None => line(br#"{"value":null}"#.into()),
     });
-    let lines = values.map(|value| {
-        let mut line = value.unwrap_or_else(|error| output::error(&from_error(error)));
-        line.push(b'\n');
-        Ok::<_, Infallible>(line)
+    let lines = values.map(move |value| {
+        Ok::<_, Infallible>(value.unwrap_or_else(|error| line(output::error(&from_error(error)))))
     });
     Ok((headers, Body::from_stream(lines)).into_response())
 }

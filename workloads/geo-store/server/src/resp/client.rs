@@ -151,8 +151,12 @@ impl Client {
     }
 
     async fn submit(&self, pipelines: &[Pipeline]) -> Vec<Result<Replies>> {
+        let max_reply_bytes = self.handle.redis().script_limits.reply_bytes as u32;
         let request = |it: &Pipeline| Request {
-            command: it.clone().into(),
+            command: Command::from(Pipeline {
+                max_reply_bytes,
+                ..it.clone()
+            }),
             write: self.write,
             read: self.read,
             session: None,

@@ -76,7 +76,6 @@ impl Server {
             max_connections,
             // The session raises them after authentication.
             limits: Limits::UNAUTHENTICATED,
-            replies: self.handle.replies().clone(),
         };
         listener.serve(stop, move || self.session()).await;
     }

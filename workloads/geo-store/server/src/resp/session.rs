@@ -8,6 +8,7 @@ use quorate_geo_store_core::api::MAX_REQUEST_BYTES;
 use quorate_geo_store_core::redis::{Failure, Pipeline, Spec, quoted};
 use quorate_member_runtime::resp::Handler;
 use quorate_resp::{Args, Limits, Parser, Reply, Version};
+use quorate_server_base::client_memory::{self, Use};
 
 use super::blocked::Blocked;
 use super::client::{Client, Result};
@@ -95,7 +96,7 @@ impl Handler for Session {
             if at > 0
                 && !output.is_empty()
                 && (started.elapsed() > MAX_OUTPUT_DELAY
-                    || !self.client.handle.replies().has_room(0))
+                    || !client_memory::global().has_room(Use::Reply))
             {
                 break;
             }

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use quorate_geo_store_core::api::{Command, Error, MAX_RESPONSE_BYTES, Outcome};
+use quorate_server_base::client_memory::{Reservation, SMALL_BYTES};
 
 use super::session::Session;
 
@@ -17,6 +18,8 @@ pub struct Batch<'s> {
     started: Instant,
     /// The size of the encoded results so far. The caller adds to it.
     pub response_bytes: usize,
+    /// Holds those results while later commands run.
+    memory: Reservation,
 }
 
 impl<'s> Batch<'s> {
@@ -26,10 +29,11 @@ impl<'s> Batch<'s> {
             session,
             started: Instant::now(),
             response_bytes: 0,
+            memory: Reservation::default(),
         }
     }
 
-    /// Runs the next command, unless the batch has used up its time or response size.
+    /// Runs the next command, unless the batch has used up its time, response size or memory.
     pub async fn run(&mut self, command: Command) -> Result<Vec<Outcome>, Error> {
         if self.response_bytes > MAX_RESPONSE_BYTES {
             return Err(Error::TooLarge(format!(
@@ -40,6 +44,12 @@ impl<'s> Batch<'s> {
             return Err(Error::Unavailable(format!(
                 "not run, because the earlier operations took more than {BATCH_TIMEOUT:?}; send it in another batch"
             )));
+        }
+        let more = self.response_bytes - self.memory.bytes();
+        if self.response_bytes > SMALL_BYTES
+            && let Err(exhausted) = self.memory.try_grow(more)
+        {
+            return Err(Error::Unavailable(format!("not run, because {exhausted}")));
         }
         self.session.run(command).await
     }

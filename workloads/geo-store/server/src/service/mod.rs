@@ -1,4 +1,4 @@
-//! What the HTTP and gRPC APIs share: sessions, batches, watches and the memory budget of their listener.
+//! What the HTTP and gRPC APIs share: sessions, batches, watches and admission.
 
 mod batch;
 mod session;
@@ -22,8 +22,8 @@ use crate::handle::Handle;
 pub const MAX_WATCHES: usize = 256;
 /// The most request bodies in flight.
 const MAX_PENDING_REQUESTS: usize = 4096;
-/// The memory for request bodies, and separately for large responses.
-const MAX_PENDING_BYTES: usize = 32 << 20;
+/// The most bytes of request bodies, and separately of large responses, however much memory the member has.
+const MAX_PENDING_BYTES: usize = 128 << 20;
 
 /// The state of the HTTP and gRPC handlers.
 pub struct Service {

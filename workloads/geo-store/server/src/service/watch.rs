@@ -3,8 +3,10 @@
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::{Stream, stream};
 use quorate_geo_store_core::api::{Command, Error, Item, Outcome};
+use quorate_server_base::client_memory::{self, Use};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio_util::sync::CancellationToken;
 
@@ -13,6 +15,8 @@ use crate::handle::Watch;
 
 /// The pause between two reads, so that the watchers of a busy key do not crowd out its writers.
 const MIN_READ_INTERVAL: Duration = Duration::from_millis(10);
+/// A value is sent in chunks of this size, so that a connection buffers little of it.
+const CHUNK_BYTES: usize = 64 << 10;
 
 /// An open watch.
 pub struct Watcher {
@@ -22,6 +26,8 @@ pub struct Watcher {
     changes: Watch,
     /// The latest value, until it is sent.
     unsent: Option<Option<Item>>,
+    /// The rest of the encoded value that is being sent.
+    sending: Bytes,
     /// The hash of the latest value. An idle watch does not keep the value itself.
     digest: Option<u64>,
     stop: CancellationToken,
@@ -45,6 +51,7 @@ impl Watcher {
             read,
             changes,
             unsent: None,
+            sending: Bytes::new(),
             digest: None,
             stop,
             _permit: permit,
@@ -53,25 +60,61 @@ impl Watcher {
         Ok(watcher)
     }
 
-    /// The current value and each later one, encoded. The stream ends after an error, which a shutdown also is.
-    pub fn into_stream<T>(
+    /// The current value and each later one, encoded and in chunks. The stream ends after an error, which a shutdown also is.
+    pub fn into_stream(
         self,
-        encode: impl Fn(&Session, Option<Item>) -> T + Send,
-    ) -> impl Stream<Item = Result<T, Error>> + Send {
+        encode: impl Fn(&Session, Option<Item>) -> Bytes + Send + Sync,
+    ) -> impl Stream<Item = Result<Bytes, Error>> + Send {
         stream::unfold(Some((self, encode)), |state| async move {
             let (mut watcher, encode) = state?;
-            let stop = watcher.stop.clone();
-            let stopping = || {
-                Err(Error::Unavailable(
-                    "the member is stopping; watch again on another one".into(),
-                ))
+            if watcher.sending.is_empty() {
+                let stop = watcher.stop.clone();
+                let stopping = || {
+                    Err(Error::Unavailable(
+                        "the member is stopping; watch again on another one".into(),
+                    ))
+                };
+                let next = stop
+                    .run_until_cancelled(watcher.next_encoded(&encode))
+                    .await;
+                match next.unwrap_or_else(stopping) {
+                    Ok(bytes) => watcher.sending = bytes,
+                    Err(error) => return Some((Err(error), None)),
+                }
+            }
+            let chunk = if watcher.sending.len() > CHUNK_BYTES {
+                watcher.sending.split_to(CHUNK_BYTES)
+            } else {
+                std::mem::take(&mut watcher.sending)
             };
-            let next = stop.run_until_cancelled(watcher.next()).await;
-            Some(match next.unwrap_or_else(stopping) {
-                Ok(item) => (Ok(encode(&watcher.session, item)), Some((watcher, encode))),
-                Err(error) => (Err(error), None),
-            })
+            Some((Ok(chunk), Some((watcher, encode))))
         })
+    }
+
+    /// The next value, which counts as a reply until it is sent.
+    async fn next_encoded(
+        &mut self,
+        encode: &(impl Fn(&Session, Option<Item>) -> Bytes + Sync),
+    ) -> Result<Bytes, Error> {
+        let memory = client_memory::global();
+        let item = self.next().await?;
+        let bytes = encode(&self.session, item);
+        let length = bytes.len();
+        if let Ok(reserved) = memory.try_reserve(Use::Reply, length) {
+            return Ok(reserved.attach(bytes));
+        }
+        // A waiting watch holds no value. It reads the then current one.
+        drop(bytes);
+        let mut reserved = memory.reserve(Use::Reply, length).await;
+        // A read waits while the memory is full, so it must not hold any that it could be waiting for.
+        reserved.shrink_to(length.min(memory.limit(Use::Reply) / 2));
+        self.digest = None;
+        self.refresh().await?;
+        let item = self.unsent.take().expect("there was no digest to match");
+        let bytes = encode(&self.session, item);
+        reserved.shrink_to(bytes.len());
+        reserved.grow(bytes.len() - reserved.bytes());
+        Ok(reserved.attach(bytes))
     }
 
     async fn next(&mut self) -> Result<Option<Item>, Error> {

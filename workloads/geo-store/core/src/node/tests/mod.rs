@@ -13,6 +13,7 @@ mod redis;
 mod regions;
 mod repair;
 mod replication;
+mod scripts;
 mod single_winner;
 mod status;
 

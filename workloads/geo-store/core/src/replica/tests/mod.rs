@@ -11,6 +11,7 @@ mod expiry_specification;
 mod floats;
 pub mod harness;
 pub mod indexes;
+mod large_keys;
 mod maintenance;
 mod malformed;
 mod operations;
