@@ -133,5 +133,16 @@ fn a_sole_replica_with_a_corrupt_tail_goes_offline_and_is_reported() -> Result<(
         let names_segment = printed.2.contains("harmed") && printed.2.contains(".log");
         ensure!(printed.1 == "DataOffline" && names_segment, "{printed:?}");
         Ok(true)
+    })?;
+    let reset = || anyhow::Ok(log.up.get(KIND, "demo")?["status"]["data"]["reset"].clone());
+    ensure!(reset()?.is_null());
+    log.run_shell(&[&format!(
+        r#"curl -fsS -H content-type:application/json {}:7070/topics/harmed/salvage \
+           -d '{{"partition": 0, "acceptDataLoss": true}}'"#,
+        log.broker(0)?.address
+    )])?;
+    log.up.wait("the salvage is a DataReset", DEADLINE, || {
+        let reset = reset()?;
+        Ok(reset["cause"].to_string().contains("salvage"))
     })
 }
