@@ -45,6 +45,7 @@ mod tests {
     async fn the_threshold_follows_the_file() {
         let (handle, jobs) = job_channel();
         let options = Options {
+            client_memory: crate::data::private_memory(),
             snapshots: None,
             cluster: None,
             jobs,

@@ -6,6 +6,7 @@ use quorate_member_runtime::backup::Backups;
 use quorate_member_runtime::metadata::MetadataGroup;
 use quorate_member_runtime::volume::{DEFAULT_RESERVE_BYTES, Volume};
 use quorate_member_runtime::{ClientListener, Member, Protocol};
+use quorate_server_base::client_memory;
 use quorate_server_base::required_task::required;
 use quorate_server_base::watched_file::WatchedFile;
 
@@ -36,6 +37,9 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         }
         _ => None,
     };
+    if let (Some(volume), Mode::Standalone) = (&volume, settings.mode) {
+        volume.export_free_bytes(&member.registry)?;
+    }
     if let Some(dir) = &settings.data_dir
         && settings.mode != Mode::Standalone
     {
@@ -46,6 +50,11 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     let http = member.bind_public("http", settings.http_port).await?;
     let health = member.bind_health().await?;
     let connections = ConnectionLimits::new(&settings)?;
+    client_memory::configure(data::client_memory_limits(
+        settings.memory_bytes,
+        connections.redis,
+        connections.http,
+    ));
     let (context, cluster) = match settings.mode {
         Mode::Cluster | Mode::Replicated => Some(cluster::start(&member, &settings).await?).unzip(),
         Mode::Standalone => (None, None),
@@ -88,6 +97,7 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         jobs,
         engine,
         limits,
+        client_memory: client_memory::global().clone(),
         rss: Some(RssSampler::open(settings.memory_bytes).context("/proc must be mounted")?),
         tls: member.client_tls(Protocol::Redis),
         heartbeat: member.heartbeat.clone(),

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use quorate_cache_core::Millis;
+use quorate_server_base::client_memory::{Exhausted, SMALL_BYTES, Use};
 use quorate_server_base::refusals::{self, Cause};
 
 use super::external_memory::{CONNECTIONS_DIVISOR, IDLE_CONNECTION_BYTES, ReserveError};
@@ -16,16 +17,35 @@ const MIN_GUARANTEED_BYTES: u64 = 64 << 10;
 const MAX_UNREPORTED_BYTES: u64 = 256 << 10;
 
 impl Server {
-    /// Updates a connection's buffer size from `before` to `now`. Returns false if that exceeds the limit.
-    pub fn account_connection(&mut self, before: &mut usize, now: usize) -> bool {
-        let held = self.external.connection_bytes - *before + now;
-        if now > *before && !self.has_room(now - *before) {
-            self.external.connection_bytes -= std::mem::take(before);
-            return false;
-        }
-        (self.external.connection_bytes, *before) = (held, now);
+    /// Updates the size of a connection's requests from `before` to `now`. Returns false if that exceeds the limit.
+    pub fn account_requests(&mut self, before: &mut usize, now: usize) -> bool {
+        let fits = self.may_resize(Use::Request, *before, now);
+        let held = if fits { now } else { 0 };
+        self.external.requests.replace(before, held);
         self.report_growth();
-        true
+        fits
+    }
+
+    /// The same for its replies or its messages.
+    pub fn account_replies(&mut self, before: &mut usize, now: usize) -> bool {
+        let fits = self.may_resize(Use::Reply, *before, now);
+        let held = if fits { now } else { 0 };
+        self.external.replies.replace(before, held);
+        self.report_growth();
+        fits
+    }
+
+    fn may_resize(&self, usage: Use, before: usize, now: usize) -> bool {
+        // Large buffers can fill the whole share, which must not disconnect the other clients.
+        let margin = || match now {
+            ..=SMALL_BYTES => self.engine.memory_usage().budget / GUARANTEED_DIVISOR,
+            _ => 0,
+        };
+        let fits = now <= before || self.has_room_within(now - before, margin());
+        if !fits {
+            Exhausted(usage).record();
+        }
+        fits
     }
 
     /// Grows another thread's reservation. [`Server::report_growth`] then evicts keys for it.
@@ -68,10 +88,15 @@ impl Server {
 
     /// Whether connections may use this many more bytes.
     pub fn has_room(&self, more: usize) -> bool {
+        self.has_room_within(more, 0)
+    }
+
+    /// The same, if they may exceed each limit by `margin`.
+    fn has_room_within(&self, more: usize, margin: u64) -> bool {
         let budget = self.engine.memory_usage().budget;
-        let held = (self.external.client_bytes() + more) as u64;
+        let held = ((self.external.client_bytes() + more) as u64).saturating_sub(margin);
         let can_evict_enough =
-            self.external_bytes() + more as u64 <= self.engine.max_external_bytes();
+            self.external_bytes() + more as u64 <= self.engine.max_external_bytes() + margin;
         held <= (budget / GUARANTEED_DIVISOR).max(MIN_GUARANTEED_BYTES)
             || held <= budget / CONNECTIONS_DIVISOR && can_evict_enough
     }
@@ -115,6 +140,8 @@ impl Server {
 
     /// Reports the external memory to the engine, including decreases.
     pub fn report_external_bytes(&mut self, now: Millis) {
+        self.external.requests.release_slack();
+        self.external.replies.release_slack();
         self.sample_rss(now);
         self.engine.set_external_bytes(self.external_bytes());
     }

@@ -59,8 +59,11 @@ pub struct Connection {
     is_flushed: bool,
     /// Nothing more is read.
     is_closing: bool,
-    /// The memory of the buffers and session, as last charged to the budget.
-    accounted_bytes: usize,
+    /// Whether its partial request is in the server's upload queue.
+    is_queued: bool,
+    /// The memory of the input and session, and of the output, as last charged to the budget.
+    request_bytes: usize,
+    reply_bytes: usize,
 }
 
 impl Connection {
@@ -82,16 +85,19 @@ impl Connection {
             queued_bytes: 0,
             is_flushed: true,
             is_closing: false,
-            accounted_bytes: 0,
+            is_queued: false,
+            request_bytes: 0,
+            reply_bytes: 0,
         }
     }
 
     /// Serves the connection until either side closes it.
     pub async fn serve(mut self, server: &RefCell<Server>) -> io::Result<()> {
         let ended = poll_fn(|cx| self.poll(cx, server)).await;
-        server
-            .borrow_mut()
-            .account_connection(&mut self.accounted_bytes, 0);
+        let server = &mut *server.borrow_mut();
+        server.account_requests(&mut self.request_bytes, 0);
+        server.account_replies(&mut self.reply_bytes, 0);
+        server.leave_upload_queue(self.client.id, &mut self.is_queued);
         ended
     }
 
@@ -125,8 +131,13 @@ impl Connection {
                 }
                 self.execute_buffered(server);
             } else {
+                let partial = self.unread();
+                let limit = server.read_limit(self.client.id, &mut self.is_queued, partial);
                 let mut bytes = std::mem::take(&mut server.read_buffer);
-                let read = self.poll_read(cx, &mut bytes);
+                let read = match limit {
+                    0 => Poll::Pending,
+                    _ => self.poll_read(cx, &mut bytes[..limit]),
+                };
                 let Poll::Ready(Ok(received @ 1..)) = read else {
                     server.read_buffer = bytes;
                     match read {
@@ -134,7 +145,7 @@ impl Connection {
                         Poll::Pending if self.client.is_closing(cx) => self.is_closing = true,
                         Poll::Pending => {
                             // The buffered replies have been sent by now.
-                            if self.accounted_bytes > 0 {
+                            if self.request_bytes + self.reply_bytes > 0 {
                                 self.account_memory(server);
                             }
                             return Poll::Pending;
@@ -261,6 +272,10 @@ impl Connection {
             output.shrink_to(RETAINED_OUTPUT_CAPACITY);
             server.output = output;
         } else if is_next {
+            // Its spare capacity would be charged too, and could exceed the limit that the replies fit.
+            if output.capacity() > RETAINED_OUTPUT_CAPACITY {
+                output.shrink_to_fit();
+            }
             (self.output, self.sent) = (output, sent);
         } else {
             self.queued_bytes += output.len();
@@ -344,11 +359,13 @@ impl Connection {
         let state = self.client.session.borrow().size()
             + self.parser.size()
             + self.waiting.as_ref().map_or(0, Waiting::bytes);
-        let buffers = self.input.capacity() + self.output.capacity() + self.queued_bytes;
-        let held = buffers + state.saturating_sub(BASE_SESSION_BYTES);
-        if held != self.accounted_bytes
-            && !server.account_connection(&mut self.accounted_bytes, held)
-        {
+        let requests = self.input.capacity() + state.saturating_sub(BASE_SESSION_BYTES);
+        let replies = self.output.capacity() + self.queued_bytes;
+        let requests_fit = requests == self.request_bytes
+            || server.account_requests(&mut self.request_bytes, requests);
+        let replies_fit =
+            replies == self.reply_bytes || server.account_replies(&mut self.reply_bytes, replies);
+        if !(requests_fit && replies_fit) {
             server.metrics.overflowed.inc();
             self.drop_output();
             self.is_closing = true;

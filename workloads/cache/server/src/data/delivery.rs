@@ -63,7 +63,7 @@ fn post(server: &mut Server, client: &Client, write: impl FnOnce(&mut Vec<u8>)) 
     // Half of the limit, so that one slow subscriber does not use up the memory of all connections.
     let is_behind = mailbox.bytes.len() > server.limits.output / 2;
     write(&mut mailbox.bytes);
-    if is_behind || !server.account_connection(&mut mailbox.accounted_bytes, mailbox.bytes.len()) {
+    if is_behind || !server.account_replies(&mut mailbox.accounted_bytes, mailbox.bytes.len()) {
         server.metrics.overflowed.inc();
         (mailbox.is_closed, mailbox.bytes) = (true, Vec::new());
     }

@@ -68,7 +68,7 @@ impl Transfer {
         let sent = self.send_file().await;
         let server = &mut *self.server.borrow_mut();
         server.engine.end_export();
-        server.account_connection(&mut self.accounted_bytes, 0);
+        server.account_replies(&mut self.accounted_bytes, 0);
         if let Err(error) = sent {
             tracing::warn!(%error, "an RDB export failed");
             server.metrics.count_error(b"-ERR");
@@ -129,7 +129,7 @@ impl Transfer {
         let server = &mut *self.server.borrow_mut();
         let unsent = self.client.mailbox.borrow().bytes.len();
         let held = unsent + server.engine.export_bytes();
-        if !server.account_connection(&mut self.accounted_bytes, held) {
+        if !server.account_replies(&mut self.accounted_bytes, held) {
             return Err(io::Error::other(ExportError::OutOfMemory));
         }
         Ok(unsent)

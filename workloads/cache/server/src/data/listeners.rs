@@ -16,6 +16,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 
 use super::connection::Connection;
+use super::external_memory::IDLE_CONNECTION_BYTES;
 use super::now;
 use super::server::Server;
 use crate::cluster::forwarder::{Forwarder, into_tcp};
@@ -105,6 +106,7 @@ fn acceptor(
     let refused = server.metrics.refused.clone();
     Acceptor {
         serves_overflow: true,
+        connection_bytes: IDLE_CONNECTION_BYTES,
         keepalive: Some(KEEPALIVE),
         on_over_limit: Some(Box::new(move || refused.inc())),
         ..Acceptor::new(name, listener, tls, server.limits.clients)
@@ -184,7 +186,7 @@ async fn serve(server: Shared, accepted: Accepted) -> io::Result<()> {
     };
     let (server, mailbox) = (&mut *server.borrow_mut(), &mut *client.mailbox.borrow_mut());
     mailbox.is_closed = true;
-    server.account_connection(&mut mailbox.accounted_bytes, 0);
+    server.account_replies(&mut mailbox.accounted_bytes, 0);
     server.engine.disconnect(&mut client.session.borrow_mut());
     server.clients.remove(client.id);
     served

@@ -2,6 +2,7 @@
 
 mod barriers;
 mod budget;
+mod buffer_total;
 mod client_filter;
 mod clients;
 mod cluster;
@@ -31,6 +32,7 @@ mod snapshots;
 mod stale_reads;
 #[cfg(test)]
 mod tests;
+mod uploads;
 mod wait;
 
 use std::cell::RefCell;
@@ -43,6 +45,7 @@ use std::time::Duration;
 
 use quorate_cache_core::cluster::member::TransferStatistics;
 use quorate_cache_core::{MemoryUsage, Millis, Statistics};
+use quorate_server_base::client_memory::ClientMemory;
 use quorate_server_base::fault_hooks::unix_time;
 use quorate_server_base::health::Heartbeat;
 use quorate_server_base::required_task::required;
@@ -54,7 +57,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::spawn_local;
 use tokio_util::sync::CancellationToken;
 
-pub use external_memory::ReserveError;
+pub use external_memory::{ReserveError, client_memory_limits};
 pub use jobs::{DataHandle, JobContext, JobReceiver, OutcomeUnknown, job_channel};
 pub use loader::Loader;
 pub use metrics::Metrics;
@@ -93,6 +96,8 @@ pub struct Options {
     pub backends: Backends,
     /// The client limits.
     pub limits: Limits,
+    /// Where the connections' buffers are reserved.
+    pub client_memory: ClientMemory,
     /// Samples the resident set size. `None` if the process is shared, as in tests.
     pub rss: Option<RssSampler>,
     /// Enables TLS for clients.
@@ -212,11 +217,12 @@ async fn serve(
         tls,
         heartbeat,
         limits,
+        client_memory,
         rss,
         engine,
         metrics,
     } = options;
-    let mut server = Server::new(engine, limits, address, metrics);
+    let mut server = Server::new(engine, limits, &client_memory, address, metrics);
     server.external.rss = rss;
     server.backends = backends;
     server.engine.set_overlap(overlap);
@@ -299,4 +305,10 @@ async fn tick(server: Rc<RefCell<Server>>, reports: watch::Sender<Report>, heart
 /// Milliseconds since the epoch.
 fn now() -> Millis {
     unix_time().as_millis() as Millis
+}
+
+/// A budget of its own, so that one test's buffers do not delay the HTTP requests of another.
+#[cfg(test)]
+pub(crate) fn private_memory() -> ClientMemory {
+    ClientMemory::new(client_memory_limits(64 << 20, 0, 0))
 }

@@ -9,11 +9,13 @@ use std::task::{Context, Poll, Waker};
 
 use quorate_cache_core::{DATABASES, Engine, Millis, Prefetcher, Session, Settings};
 use quorate_resp::Reply;
+use quorate_server_base::client_memory::ClientMemory;
 use tokio::sync::watch;
 
 use super::clients::Clients;
 use super::external_memory::{CONNECTIONS_DIVISOR, ExternalMemory, IDLE_CONNECTION_BYTES};
 use super::snapshot_state::Snapshots;
+use super::uploads::UploadQueue;
 use super::{Limits, Metrics, Report};
 use crate::backends::Backends;
 use crate::cluster::NodeDriver;
@@ -37,6 +39,7 @@ pub struct Server {
     pub output: Vec<u8>,
     pub limits: Limits,
     pub external: ExternalMemory,
+    pub uploads: UploadQueue,
     pub backends: Backends,
     pub snapshots: Snapshots,
     /// The requests to origins that are in flight, by key.
@@ -62,7 +65,13 @@ pub struct Traffic {
 }
 
 impl Server {
-    pub fn new(engine: Settings, limits: Limits, address: SocketAddr, metrics: Metrics) -> Self {
+    pub fn new(
+        engine: Settings,
+        limits: Limits,
+        client_memory: &ClientMemory,
+        address: SocketAddr,
+        metrics: Metrics,
+    ) -> Self {
         // No single client may buffer more than all connections together.
         let connection_budget = (engine.memory / CONNECTIONS_DIVISOR) as usize;
         let limits = Limits {
@@ -94,7 +103,8 @@ impl Server {
             read_buffer: vec![0; READ_BUFFER_BYTES],
             output: Vec::new(),
             limits,
-            external: ExternalMemory::default(),
+            external: ExternalMemory::new(client_memory),
+            uploads: UploadQueue::default(),
         }
     }
 
@@ -141,6 +151,7 @@ impl Server {
     /// Runs active expiry. Returns the time of the next tick.
     pub fn tick(&mut self, now: Millis) -> Millis {
         self.report_external_bytes(now);
+        self.check_uploads(now);
         self.abandon_stalled_snapshot();
         let next = self.engine.tick(now);
         let ((since, before), commands) = (self.traffic.sample, self.engine.statistics().commands);

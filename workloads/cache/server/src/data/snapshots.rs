@@ -334,6 +334,7 @@ mod tests {
         let server = &mut Server::new(
             Settings::default(),
             limits,
+            &crate::data::private_memory(),
             ([127, 0, 0, 1], 0).into(),
             metrics,
         );

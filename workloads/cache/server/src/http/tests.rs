@@ -33,6 +33,7 @@ impl Member {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (data, jobs) = job_channel();
         let options = Options {
+            client_memory: crate::data::private_memory(),
             snapshots: None,
             cluster: None,
             jobs,

@@ -1,9 +1,9 @@
-//! A Redis protocol listener: the connection limit, TLS, the memory budgets and the drain. The kind executes the commands.
+//! A Redis protocol listener: the connection limit, TLS, the memory for clients and the drain. The kind executes the commands.
 
+mod buffer_size;
 mod connection;
 mod handler;
-mod reply_budget;
-mod request_budget;
+mod request_memory;
 #[cfg(test)]
 mod tests;
 
@@ -12,16 +12,17 @@ use std::time::Duration;
 
 use quorate_resp::Limits;
 use quorate_server_base::accept::{Acceptor, Incoming};
+use quorate_server_base::client_memory;
 use quorate_server_base::tls::Tls;
 use quorate_server_base::write_timeout::WriteTimeout;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
+pub use buffer_size::CONNECTION_BYTES;
 use connection::Connection;
 pub use handler::Handler;
-pub use reply_budget::{ReplyBudget, ReplyCharge};
-use request_budget::{RequestBudget, Reservation};
+use request_memory::ExcessLock;
 
 /// A connection is closed if the client reads no replies for this long.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -38,8 +39,6 @@ pub struct RespListener {
     pub max_connections: usize,
     /// The request limits of a new connection.
     pub limits: Limits,
-    /// Counts the unsent replies. A kind whose replies can be large runs no command while it is exhausted.
-    pub replies: ReplyBudget,
 }
 
 impl RespListener {
@@ -47,15 +46,15 @@ impl RespListener {
     pub async fn serve<H: Handler>(self, stop: CancellationToken, mut handler: impl FnMut() -> H) {
         let acceptor = Acceptor {
             serves_overflow: true,
+            connection_bytes: CONNECTION_BYTES,
             keepalive: Some(KEEPALIVE),
             ..Acceptor::new("redis", self.listener, self.tls, self.max_connections)
         };
         let limits = self.limits;
-        let requests = Arc::<RequestBudget>::default();
+        let excess_lock = ExcessLock::default();
         let serve = |incoming: Incoming| {
             let (handler, stop) = (handler(), stop.clone());
-            let reservation = Reservation::new(Arc::clone(&requests));
-            let replies = self.replies.clone();
+            let excess_lock = Arc::clone(&excess_lock);
             async move {
                 let is_over_limit = incoming.is_over_limit;
                 let mut stream = WriteTimeout::new(incoming.handshake().await?, WRITE_TIMEOUT);
@@ -65,12 +64,8 @@ impl RespListener {
                         .await?;
                     return stream.shutdown().await;
                 }
-                let connection = Connection {
-                    stream,
-                    handler,
-                    reservation,
-                    replies,
-                };
+                let memory = client_memory::global();
+                let connection = Connection::new(stream, handler, memory, excess_lock);
                 connection.run(limits, stop).await
             }
         };

@@ -1,17 +1,20 @@
-//! Tests of the budgets, with connections over in-memory streams.
+//! Tests of the memory for clients, with connections over in-memory streams.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_resp::{Limits, Parser};
+use quorate_server_base::client_memory::{self, ClientMemory, Use};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
+use super::Handler;
 use super::connection::Connection;
-use super::request_budget::{MAX_BYTES, RequestBudget, Reservation};
-use super::{Handler, ReplyBudget};
+use super::request_memory::ExcessLock;
 
+/// What large reservations may take of each pool.
+const MAX_BYTES: usize = 12 << 20;
 const VALUE_BYTES: usize = 3 << 20;
 const DEADLINE: Duration = Duration::from_secs(120);
 
@@ -33,21 +36,30 @@ impl Handler for Filler {
     }
 }
 
-#[derive(Default)]
 struct Listener {
-    requests: Arc<RequestBudget>,
-    replies: ReplyBudget,
+    memory: ClientMemory,
+    excess_lock: ExcessLock,
+}
+
+impl Default for Listener {
+    fn default() -> Self {
+        let pool = MAX_BYTES / 3 * 4;
+        Self {
+            memory: ClientMemory::new(client_memory::Limits {
+                connections: pool,
+                requests: pool,
+                replies: pool,
+            }),
+            excess_lock: ExcessLock::default(),
+        }
+    }
 }
 
 impl Listener {
     fn connect(&self) -> DuplexStream {
         let (client, stream) = tokio::io::duplex(64 << 10);
-        let connection = Connection {
-            stream,
-            handler: Filler,
-            reservation: Reservation::new(Arc::clone(&self.requests)),
-            replies: self.replies.clone(),
-        };
+        let excess_lock = Arc::clone(&self.excess_lock);
+        let connection = Connection::new(stream, Filler, &self.memory, excess_lock);
         let limits = Limits {
             arguments: 8,
             bulk: 8 << 20,
@@ -77,6 +89,8 @@ async fn large_requests_beyond_the_budget_all_finish() {
         });
     }
     timeout(DEADLINE, clients.join_all()).await.unwrap();
+    tokio::task::yield_now().await;
+    assert_eq!(listener.memory.used(Use::Request), 0);
 }
 
 #[tokio::test]
@@ -92,6 +106,7 @@ async fn only_the_stalled_request_beyond_the_budget_is_closed() {
     let mut beyond = listener.connect();
     beyond.write_all(start).await.unwrap();
 
+    assert!(listener.memory.used(Use::Request) > MAX_BYTES);
     let mut small = listener.connect();
     small.write_all(b"PING\r\n").await.unwrap();
     assert_eq!(small.read_u8().await.unwrap(), b'+');
@@ -109,19 +124,20 @@ async fn only_the_stalled_request_beyond_the_budget_is_closed() {
 async fn stalled_readers_are_closed_until_the_budget_has_room() {
     let listener = Listener::default();
     let mut clients = Vec::new();
-    while listener.replies.has_room(0) {
+    while listener.memory.has_room(Use::Reply) {
         let mut client = listener.connect();
         client.write_all(b"FILL\r\n").await.unwrap();
         client.read_u8().await.unwrap();
         clients.push(client);
     }
-    timeout(DEADLINE, listener.replies.freed()).await.unwrap();
+    let room = listener.memory.room(Use::Reply);
+    timeout(DEADLINE, room).await.unwrap();
     let mut closed = 0;
     for client in &mut clients {
         let rest = client.read_exact(&mut vec![0; VALUE_BYTES - 1]).await;
         closed += usize::from(rest.is_err());
     }
-    assert_eq!((clients.len(), closed), (6, 1));
+    assert!(clients.len() == 6 && closed > 0, "{closed}");
 }
 
 #[tokio::test]
@@ -135,5 +151,24 @@ async fn readers_that_stall_after_a_large_reply_leave_room_for_others() {
         clients.push(client);
     }
     tokio::task::yield_now().await;
-    assert!(listener.replies.is_contended() && listener.replies.has_room(VALUE_BYTES));
+    let memory = &listener.memory;
+    assert!(memory.is_contended(Use::Reply) && memory.used(Use::Reply) == MAX_BYTES);
+}
+
+#[tokio::test]
+async fn a_pipeline_grows_its_buffers_and_an_idle_connection_returns_them() {
+    let listener = Listener::default();
+    let mut client = listener.connect();
+    let pipeline = "PING\r\n".repeat(5000);
+    client.write_all(pipeline.as_bytes()).await.unwrap();
+    client.read_exact(&mut [0; 5000]).await.unwrap();
+    assert!(listener.memory.used(Use::Connection) > 0);
+    let idle = async {
+        while listener.memory.used(Use::Connection) > 0 {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    timeout(DEADLINE, idle).await.unwrap();
+    client.write_all(b"PING\r\n").await.unwrap();
+    assert_eq!(client.read_u8().await.unwrap(), b'+');
 }

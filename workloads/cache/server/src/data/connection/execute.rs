@@ -9,7 +9,7 @@ use quorate_resp::Args;
 use super::{Connection, FLUSH_THRESHOLD};
 use crate::data::clients::WaitState;
 use crate::data::requests::{self, Executed};
-use crate::data::server::Server;
+use crate::data::server::{READ_BUFFER_BYTES, Server};
 use crate::data::wait::{BlockedWait, Waiting};
 use crate::data::{deferred, delivery, now};
 
@@ -23,6 +23,9 @@ impl Connection {
             let taken = self.execute(server, received);
             self.input.extend_from_slice(&received[taken..]);
             return;
+        }
+        if self.is_queued {
+            server.on_upload_progress();
         }
         self.input.extend_from_slice(received);
         self.execute_buffered(server);
@@ -38,6 +41,8 @@ impl Connection {
         }
         if consumed >= input.len() / 2 {
             input.drain(..std::mem::take(&mut consumed));
+            // The start of the next request must not keep the buffer of a large one.
+            input.shrink_to(2 * input.len().max(READ_BUFFER_BYTES));
         }
         (self.input, self.consumed) = (input, consumed);
     }
@@ -124,6 +129,9 @@ impl Connection {
         batch.clear();
         server.prefetcher = batch;
         server.traffic.input_bytes += at;
+        if at > 0 || self.is_paused {
+            server.leave_upload_queue(self.client.id, &mut self.is_queued);
+        }
         if begun > received {
             let seconds = begun.duration_since(received).as_secs_f64();
             server.metrics.seconds.observe(seconds);
@@ -169,7 +177,7 @@ impl Connection {
             return false;
         }
         server.output.extend(std::mem::take(&mut mailbox.bytes));
-        server.account_connection(&mut mailbox.accounted_bytes, 0);
+        server.account_replies(&mut mailbox.accounted_bytes, 0);
         let (barrier, wrote) = mailbox.barrier.take().unwrap_or_default();
         drop(mailbox);
         self.hold_until(barrier, wrote);
