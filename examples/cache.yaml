@@ -53,7 +53,7 @@ spec:
   #  maxKeyBytes: 65536
   #  maxValueBytes: 8388608
   #  maxRequestBytes: 16777216
-  #  maxOutputBytes: 67108864
+  #  maxOutputBytes: 1073741824
 
   # A hash, list, set, sorted set or stream may fill the memory, unless `limits.maxCollectionBytes` is set.
   # Clients use TLS and the generated password in the Secret demo-che-auth. `quorate connect` supplies both.

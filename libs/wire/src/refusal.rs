@@ -81,6 +81,8 @@ causes! {
     Importing = "importing", Server;
     /// The request needs a feature level that starts when the upgrade is final.
     FeatureLevel = "feature-level", Server;
+    /// A script exceeded a limit on its time or memory, and was undone. A retry only repeats that.
+    ScriptLimit = "script-limit", Server;
     /// An error of the server that has no other cause.
     Internal = "internal", Server;
 }

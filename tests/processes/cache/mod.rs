@@ -6,6 +6,7 @@ mod collections;
 mod connections;
 mod damage;
 mod defaults;
+mod due_jobs;
 mod faults;
 mod features;
 mod health;

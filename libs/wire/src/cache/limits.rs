@@ -71,7 +71,7 @@ pub const MAX_REQUEST_BYTES: Limit = Limit {
 /// Maximum size of a client's output buffer.
 pub const MAX_OUTPUT_BYTES: Limit = Limit {
     field: "limits.maxOutputBytes",
-    default: 64 * MIB,
+    default: 1024 * MIB,
     min: 64 * KIB,
     max: 1024 * MIB,
     unit: Unit::Bytes,

@@ -24,6 +24,7 @@ pub(super) fn of(kind: &str, dead_origin: SocketAddr) -> Vec<Case> {
             full_cache(),
             shrunk_cache(),
             failing_origin(dead_origin),
+            unprotected(aborted_script()),
         ],
         "CommitLog" => vec![connections("client", "maxClients")],
         "GeoStore" => vec![fixed_connections("redis")],
@@ -208,6 +209,13 @@ fn shrunk_cache() -> Case {
             it.resource.wait_settled()
         }),
         ..case("shrunk", Cause::MemoryFull, json!({}), cure)
+    }
+}
+
+fn aborted_script() -> Case {
+    Case {
+        provoke: action(|it| it.keep_open("client", 1, "EVAL \"string.rep('x',1e9)\" 0\r\n")),
+        ..case("script", Cause::ScriptLimit, json!({}), action(|_| Ok(())))
     }
 }
 

@@ -29,8 +29,6 @@ const KEYSPACE_EVENTS: &str = "notify-keyspace-events";
 const LATENCY_THRESHOLD: &str = "latency-monitor-threshold";
 const MAX_TRACKED_KEYS: &str = "tracking-table-max-keys";
 const SCRIPT_TIME_LIMIT: &str = "lua-time-limit";
-/// The limit in mode Cluster, where a running script also delays slot migrations.
-const MAX_CLUSTER_SCRIPT_MILLIS: i64 = 500;
 
 /// The values that CONFIG SET accepts for a parameter.
 #[derive(Clone, Copy, Debug)]
@@ -108,7 +106,6 @@ const PARAMETERS: [(&str, &str, AllowedValues); 37] = [
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Config {
     values: Vec<(&'static str, String)>,
-    is_sharded: bool,
     pub event_classes: EventClasses,
     pub script_time_limit: Duration,
     pub latency_threshold_millis: u64,
@@ -123,14 +120,10 @@ impl Config {
             .map(|(name, value, _)| (*name, (*value).to_owned()));
         let mut config = Self {
             values: values.collect(),
-            is_sharded: settings.cluster && !settings.is_unsharded,
             event_classes: settings.event_classes,
             ..Self::default()
         };
         config.set(KEYSPACE_EVENTS, &settings.event_classes.to_string());
-        if config.is_sharded {
-            config.set(SCRIPT_TIME_LIMIT, &MAX_CLUSTER_SCRIPT_MILLIS.to_string());
-        }
         config
     }
 
@@ -165,13 +158,7 @@ impl Config {
     pub fn try_set(&mut self, name: &str, value: &str) -> Result<(), ConfigError> {
         let found = PARAMETERS.iter().find(|(known, ..)| *known == name);
         let (_, default, accepts) = found.ok_or(ConfigError::Unknown)?;
-        let accepts = match name {
-            SCRIPT_TIME_LIMIT if self.is_sharded => {
-                AllowedValues::Integer(1, MAX_CLUSTER_SCRIPT_MILLIS)
-            }
-            _ => *accepts,
-        };
-        let reason = match (accepts, value.parse::<i64>()) {
+        let reason = match (*accepts, value.parse::<i64>()) {
             (AllowedValues::EventClasses, _) => {
                 self.event_classes = value
                     .parse()

@@ -1,5 +1,6 @@
 //! The Cache's command errors. The texts match Redis's, because clients parse them.
 
+use quorate_lua::Abort;
 use quorate_resp::Args;
 use thiserror::Error;
 
@@ -103,6 +104,13 @@ pub(crate) enum CommandError {
     WriteThrough,
     #[error("EXECABORT Transaction discarded because of: {0}")]
     ExecRefused(WriteError),
+    #[error(
+        "ERR Script exceeded the execution time limit. Raise lua-time-limit with CONFIG SET, or do less at once. Its writes were undone."
+    )]
+    ScriptTimeout,
+    /// Any other limit of a script.
+    #[error("{0}")]
+    ScriptAborted(Abort),
     /// A text that starts with its own error code.
     #[error("{0}")]
     Coded(String),
@@ -147,6 +155,15 @@ impl CommandError {
 impl From<&'static str> for CommandError {
     fn from(line: &'static str) -> Self {
         Self::Coded(line.into())
+    }
+}
+
+impl From<Abort> for CommandError {
+    fn from(abort: Abort) -> Self {
+        match abort {
+            Abort::Time => Self::ScriptTimeout,
+            _ => Self::ScriptAborted(abort),
+        }
     }
 }
 

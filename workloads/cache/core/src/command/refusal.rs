@@ -1,5 +1,6 @@
 //! Classifies the errors of commands for the member's count of refusals.
 
+use quorate_lua::Abort;
 use quorate_wire::RefusalCause as Cause;
 
 use super::CommandError;
@@ -12,6 +13,8 @@ impl CommandError {
         Some(match self {
             Coded(_) => return None,
             Write(error) | ExecRefused(error) => error.cause(),
+            ScriptAborted(Abort::FeatureLevel) => Cause::FeatureLevel,
+            ScriptTimeout | ScriptAborted(_) => Cause::ScriptLimit,
             NoAuth | HelloFirst | WrongPass | NoPermission(_) | NoAccess(_) => Cause::Denied,
             Unknown { .. }
             | Subcommand { .. }

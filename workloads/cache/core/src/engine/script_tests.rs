@@ -3,6 +3,8 @@
 use std::cell::Cell;
 use std::time::Duration;
 
+use quorate_wire::RefusalCause;
+
 use super::collection_tests::replicate;
 use super::tests::Client;
 use crate::{Eviction, Settings};
@@ -68,6 +70,10 @@ fn a_script_past_a_limit_is_aborted_and_undone() {
             &format!("redis.call('set', 'kept', 'new') {body}"),
         );
         assert!(reply.contains(&format!("{limit} limit")), "{body}: {reply}");
+        assert_eq!(
+            client.engine.take_refusal(),
+            Some(RefusalCause::ScriptLimit)
+        );
         client.check(&[
             ("get kept", "$3 old"),
             ("dbsize", ":1"),
@@ -145,7 +151,7 @@ fn generated_scripts_are_evicted_and_loaded_ones_stay() {
     client.check(&[(&format!("evalsha {sha} 0"), ":1")]);
 }
 
-/// Lua checks its stack frames only if `lua-src` is built with debug assertions.
+/// Lua checks its stack frames only in a development build.
 #[test]
 fn any_number_of_results_fits_the_stack() {
     let mut client = Client::new(Settings::default());
@@ -235,11 +241,31 @@ fn each_script_of_a_transaction_has_its_own_time_limit() {
         ..Settings::default()
     });
     client.request("config set lua-time-limit 20");
-    for (scripts, is_aborted) in [(100, false), (10_000, true)] {
+    for (scripts, is_aborted) in [(100, false), (20_000, true)] {
         client.request("multi");
         (0..scripts).for_each(|_| drop(eval(&mut client, "redis.call('incr', 'a')")));
         assert_eq!(client.request("exec").contains("time limit"), is_aborted);
     }
+}
+
+#[test]
+fn a_script_gets_more_time_for_a_large_reply_but_not_for_repeating_it() {
+    let mut client = Client::new(Settings {
+        stopwatch,
+        ..Settings::default()
+    });
+    client.request("config set lua-time-limit 100");
+    client.request("setrange large 3000000 x");
+    let mut time_until_abort = |body: &str| {
+        let started = stopwatch();
+        assert!(eval(&mut client, body).contains("time limit"), "{body}");
+        (stopwatch() - started).as_millis() / 100
+    };
+    assert_eq!(time_until_abort("while true do end"), 1);
+    let read = "redis.call('get', 'large')";
+    assert_eq!(time_until_abort(&format!("{read} while true do end")), 2);
+    let reread = format!("for i = 1, 5 do {read} end while true do end");
+    assert_eq!(time_until_abort(&reread), 2);
 }
 
 /// Moves all due jobs to the queue, with the commands that Laravel runs before each pop.
@@ -252,8 +278,8 @@ const MIGRATE_JOBS: &str = "local jobs = redis.call('zrangebyscore', 'delayed', 
     end
     return jobs";
 
-/// A primary with a log and its replica, with `thousands` of due jobs of 231 bytes. Lua hashes every eighth byte of
-/// such a string, which here covers every digit.
+/// A primary with a log and its replica, with `thousands` of due jobs of 231 bytes. They differ only in their first bytes,
+/// which an unpatched Lua does not hash.
 fn with_due_jobs(memory: u64, thousands: usize) -> [Client; 2] {
     let [mut primary, mut replica] = [(); 2].map(|()| {
         let mut client = Client::new(Settings {
@@ -268,7 +294,7 @@ fn with_due_jobs(memory: u64, thousands: usize) -> [Client; 2] {
     });
     replica.engine.set_replica(true);
     for batch in 0..thousands {
-        let jobs = (0..1000).map(|job| format!(" 1 {}", format!("{batch:04}{job:03}").repeat(33)));
+        let jobs = (0..1000).map(|job| format!(" 1 {batch:03}{job:03}{}", "x".repeat(225)));
         primary.check(&[(&format!("zadd delayed{}", String::from_iter(jobs)), ":1000")]);
         replicate(&mut primary, &mut replica);
     }

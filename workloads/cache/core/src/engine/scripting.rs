@@ -21,8 +21,11 @@ const MAX_HEAP_BYTES: u64 = 64 << 20;
 /// The most free memory that the heap may take between two commands. One Lua instruction can copy half of it, so more would let a
 /// script overrun its time limit by many seconds.
 const MAX_SPARE_BYTES: usize = 256 << 20;
-/// The limit for all scripts of a transaction together. It is well below the time after which a member counts as hung.
-const MAX_REQUEST_TIME: Duration = Duration::from_secs(10);
+/// The limit for all scripts of a transaction together. It is below the time after which a member counts as hung.
+const MAX_REQUEST_TIME: Duration = Duration::from_secs(20);
+/// A script gets its time limit once more for each multiple of this size in the largest reply that it reads. A retry would only
+/// repeat such work, while a loop gains no time by reading again.
+const BYTES_PER_TIME_LIMIT: usize = 2 << 20;
 
 #[derive(Debug)]
 pub(super) struct Scripting {
@@ -148,6 +151,8 @@ impl Engine {
             interpreter: &interpreter,
             session,
             has_read: false,
+            started,
+            largest_reply: 0,
             may_write: command.is_write() && !script.flags.no_writes,
         };
         interpreter.set_spare_bytes(host.spare_bytes(0));
@@ -183,7 +188,7 @@ impl Engine {
             self.pending_reply.abandon();
         }
         self.keyspace.enforce_budget();
-        ran.map_err(|abort| CommandError::Coded(abort.to_string()).into())
+        Ok(ran?)
     }
 
     fn check_script_flags(&mut self, command: &Command, Script { flags, .. }: &Script) -> Done {
@@ -232,6 +237,8 @@ struct ScriptHost<'a> {
     session: &'a mut Session,
     may_write: bool,
     has_read: bool,
+    started: Duration,
+    largest_reply: usize,
 }
 
 impl ScriptHost<'_> {
@@ -245,6 +252,18 @@ impl ScriptHost<'_> {
     fn spare_bytes(&self, reply_bytes: usize) -> usize {
         let held = self.heap_excess() + reply_bytes;
         (self.engine.keyspace.free_bytes_in_script(held) / 2).min(MAX_SPARE_BYTES)
+    }
+
+    fn extend_deadline(&mut self, reply_bytes: usize) {
+        if reply_bytes < BYTES_PER_TIME_LIMIT.max(self.largest_reply) {
+            return;
+        }
+        self.largest_reply = reply_bytes;
+        let limits = 1 + (reply_bytes / BYTES_PER_TIME_LIMIT) as u32;
+        let deadline = self.started + self.engine.config.script_time_limit * limits;
+        let request_deadline = self.engine.scripting.deadline.expect("a script is running");
+        self.interpreter
+            .set_deadline(deadline.min(request_deadline));
     }
 
     fn run(&mut self, args: Args<'_>, out: &mut Vec<u8>) -> Done {
@@ -329,6 +348,7 @@ impl Host for ScriptHost<'_> {
         }
         self.interpreter
             .set_spare_bytes(self.spare_bytes(out.len()));
+        self.extend_deadline(out.len());
         Ok(())
     }
 

@@ -17,6 +17,11 @@ pub fn record(cause: Option<Cause>, reply: &[u8]) {
         Some(Cause::DependencyFailed) => {
             refusals::record(Cause::DependencyFailed, "an origin fails, or is too slow");
         }
+        // The text is the member's own, and names the limit and the remedy.
+        Some(Cause::ScriptLimit) => {
+            let text = String::from_utf8_lossy(reply[1..].trim_ascii_end());
+            refusals::record(Cause::ScriptLimit, text);
+        }
         // The rest of the text can be a script's, and so hold a client's data.
         Some(cause) => refusals::record(cause, format_args!("clients get {}", code.escape_ascii())),
         None => {}
