@@ -12,6 +12,7 @@ mod commit_log;
 mod completion;
 mod connect;
 mod console;
+mod cutover_signal;
 mod describe;
 mod detach;
 mod down;

@@ -116,7 +116,7 @@ fn an_etcd_is_moved() -> Result<()> {
            --listen-peer-urls=http://{ETCD_HOST}:2380 >etcd.log 2>&1 &\n\
          trap \"kill $!\" EXIT\n\
          until etcdctl --endpoints {ETCD_HOST}:2379 put greeting hello; do sleep 1; done\n\
-         quorate kv import"
+         quorate kv import --idle 1"
     );
     let page = replace(&page("move-from-etcd")?, "quorate kv import", &source)?;
     let page = replace(&page, "etcd.example.com", ETCD_HOST)?;

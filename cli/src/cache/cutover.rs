@@ -1,12 +1,9 @@
 //! Follows all shards of the source until the user ends that, and the source has no more writes.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use futures::future::try_join_all;
-use tokio::signal::unix::{SignalKind, signal};
 
 use super::comparison::{Comparison, Outcome};
 use super::follower::Follower;
@@ -16,42 +13,13 @@ use super::source::Source;
 use super::source_guard::AWAITS_PING;
 use super::support::Unsupported;
 use super::target::Target;
+use crate::cutover_signal;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How often stale keys are copied and the lag is measured.
 const ROUND_INTERVAL: Duration = Duration::from_millis(500);
 /// How long the source must have had no write after Ctrl-C.
-const MIN_IDLE: Duration = Duration::from_secs(1);
-
-/// The first SIGINT or SIGTERM requests the cutover, and the second ends the process.
-pub(super) struct Interrupt(Arc<AtomicBool>);
-
-impl Interrupt {
-    pub fn listen() -> Result<Self> {
-        let mut interrupt = signal(SignalKind::interrupt())?;
-        let mut terminate = signal(SignalKind::terminate())?;
-        let is_requested = Arc::new(AtomicBool::new(false));
-        let handle = Self(is_requested.clone());
-        tokio::spawn(async move {
-            loop {
-                tokio::select! {
-                    _ = interrupt.recv() => {}
-                    _ = terminate.recv() => {}
-                }
-                if is_requested.swap(true, Relaxed) {
-                    say("aborted: the target is incomplete");
-                    std::process::exit(1);
-                }
-                say("finishing once the source has no more writes; press Ctrl-C again to abort");
-            }
-        });
-        Ok(handle)
-    }
-
-    pub fn is_requested(&self) -> bool {
-        self.0.load(Relaxed)
-    }
-}
+pub(super) const MIN_IDLE: Duration = Duration::from_secs(1);
 
 pub(super) struct Cutover<'a> {
     pub source: &'a Source,
@@ -62,11 +30,8 @@ pub(super) struct Cutover<'a> {
 
 impl Cutover<'_> {
     /// Returns the outcome of a comparison during which the source had no writes.
-    pub async fn run(
-        &mut self,
-        mut idle: Option<Duration>,
-        interrupt: &Interrupt,
-    ) -> Result<Outcome> {
+    pub async fn run(&mut self, mut idle: Option<Duration>) -> Result<Outcome> {
+        cutover_signal::has_arrived()?;
         say("following the source; stop its writers, and then press Ctrl-C to finish");
         let mut progress = Progress::new();
         let mut last_write = Instant::now();
@@ -85,7 +50,7 @@ impl Cutover<'_> {
             }
             self.repair().await?;
             progress.update(|| format!("followed {} writes, lag {lag} bytes", self.writes()));
-            if interrupt.is_requested() {
+            if cutover_signal::has_arrived()? {
                 idle = Some(MIN_IDLE);
             }
             if self.writes() == writes

@@ -10,12 +10,12 @@ use quorate_resource_client::ResourceClient;
 use super::args::ImportArgs;
 use super::compare::compare_files;
 use super::comparison::Outcome;
-use super::cutover::{Cutover, Interrupt};
+use super::cutover::Cutover;
 use super::follower::Follower;
 use super::progress::say;
 use super::replication::PsyncRefused;
 use super::retry::Transient;
-use super::scan_copy::{LIMITATION, ScanCopy};
+use super::scan_copy::ScanCopy;
 use super::sizing::{check_libraries, check_memory};
 use super::snapshot::{RdbFile, Snapshot, Totals};
 use super::source::Source;
@@ -64,8 +64,6 @@ struct Import<'a> {
     unsupported: Unsupported,
     /// Of the keys in the snapshots that this attempt has checked.
     memory: MemoryEstimate,
-    /// Until the import first follows the source, a signal ends the process as usual.
-    interrupt: Option<Interrupt>,
 }
 
 impl<'a> Import<'a> {
@@ -86,7 +84,6 @@ impl<'a> Import<'a> {
             history: History::default(),
             unsupported: Unsupported::new(args.common.skip_unsupported),
             memory: MemoryEstimate::default(),
-            interrupt: None,
         })
     }
 
@@ -231,7 +228,6 @@ impl<'a> Import<'a> {
         for snapshot in snapshots {
             snapshot.load(&mut target).await?;
         }
-        let interrupt = self.interrupt.take().map_or_else(Interrupt::listen, Ok)?;
         let mut cutover = Cutover {
             source,
             followers,
@@ -239,13 +235,12 @@ impl<'a> Import<'a> {
             unsupported: &mut self.unsupported,
         };
         let idle = self.args.idle.map(Duration::from_secs);
-        let outcome = cutover.run(idle, self.interrupt.insert(interrupt)).await?;
+        let outcome = cutover.run(idle).await?;
         Ok(Some((outcome, target)))
     }
 
     /// Returns `None` for a dry run.
     async fn import_by_scan(&mut self, source: &Source) -> Result<Option<(Outcome, Target)>> {
-        crate::warn(LIMITATION);
         let mut copy = ScanCopy {
             source,
             history: &mut self.history,
@@ -261,11 +256,8 @@ impl<'a> Import<'a> {
             unsupported: &mut self.unsupported,
         };
         copy.load(&mut target).await?;
-        let interrupt = self.interrupt.take().map_or_else(Interrupt::listen, Ok)?;
         let idle = self.args.idle.map(Duration::from_secs);
-        let outcome = copy
-            .finish(&mut target, idle, self.interrupt.insert(interrupt))
-            .await?;
+        let outcome = copy.finish(&mut target, idle).await?;
         Ok(Some((outcome, target)))
     }
 }

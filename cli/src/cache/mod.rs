@@ -33,6 +33,7 @@ mod source_safety;
 mod stale_keys;
 mod support;
 mod target;
+mod write_counts;
 
 use quorate_resource_client::ResourceClient;
 

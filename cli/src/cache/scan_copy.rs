@@ -1,7 +1,8 @@
 //! Copies a source that cannot be followed, with `SCAN` and `DUMP`.
 //!
 //! Its writes are found by comparing all keys. Those that differ are copied again, until a comparison
-//! finds none. A key is compared as it was when it was read, so only stopped writers make that final.
+//! finds none. A key is compared as it was when it was read, so a comparison counts only if the source
+//! had no write meanwhile.
 
 use std::time::{Duration, Instant};
 
@@ -14,7 +15,7 @@ use quorate_resp::Request;
 use super::compare::read_both;
 use super::comparison::Outcome;
 use super::connection::{Connection, Reply};
-use super::cutover::Interrupt;
+use super::cutover::MIN_IDLE;
 use super::libraries;
 use super::progress::{Progress, say};
 use super::snapshot::{MAX_VALUE_MEMORY, Totals};
@@ -24,8 +25,10 @@ use super::source_reads::{self, DUMP_KEYS};
 use super::stale_keys::Key;
 use super::support::{TargetKind, TargetLimits, Unsupported};
 use super::target::Target;
+use super::write_counts::WriteCounts;
+use crate::cutover_signal;
 
-pub(super) const LIMITATION: &str = "a scan sees no writes, so the import cannot tell whether the source's writers have stopped; a write during the last comparison may be lost";
+const NO_WRITE_COUNTS: &str = "the source has no INFO commandstats, so the import cannot tell whether its writers have stopped; a write during the last comparison may be lost";
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// If so many comparisons in a row find the same differences, copying again does not help.
 const MAX_REPEATS: usize = 3;
@@ -44,12 +47,19 @@ impl ScanCopy<'_> {
         Ok(shards)
     }
 
+    async fn write_counts(&mut self) -> Result<Option<WriteCounts>> {
+        WriteCounts::read(&mut self.connect().await?).await
+    }
+
     /// Reads all keys, and writes nothing.
     pub async fn check(
         &mut self,
         limits: &TargetLimits,
         memory: &mut MemoryEstimate,
     ) -> Result<Totals> {
+        if self.write_counts().await?.is_none() {
+            crate::warn(NO_WRITE_COUNTS);
+        }
         let mut totals = Totals::default();
         let mut progress = Progress::new();
         for mut shard in self.connect().await? {
@@ -93,17 +103,13 @@ impl ScanCopy<'_> {
     }
 
     /// Waits for the user or for `idle`, and returns the outcome of the last comparison.
-    pub async fn finish(
-        &mut self,
-        target: &mut Target,
-        idle: Option<Duration>,
-        interrupt: &Interrupt,
-    ) -> Result<Outcome> {
+    pub async fn finish(&mut self, target: &mut Target, idle: Option<Duration>) -> Result<Outcome> {
+        cutover_signal::has_arrived()?;
         say(
             "not following the source; stop its writers, and then press Ctrl-C to copy what has changed",
         );
         let started = Instant::now();
-        while !interrupt.is_requested() && idle.is_none_or(|idle| started.elapsed() < idle) {
+        while !cutover_signal::has_arrived()? && idle.is_none_or(|idle| started.elapsed() < idle) {
             target.check_evictions().await?;
             tokio::time::sleep(POLL_INTERVAL).await;
         }
@@ -111,6 +117,8 @@ impl ScanCopy<'_> {
         let mut repeats = 0;
         loop {
             self.await_primaries().await?;
+            let counts = self.write_counts().await?;
+            let counted_at = Instant::now();
             let comparison = read_both(self.source, target, self.unsupported.may_skip).await?;
             let is_source_empty = comparison.is_source_empty();
             let mut keys = Vec::new();
@@ -125,11 +133,26 @@ impl ScanCopy<'_> {
             target.check_evictions().await?;
             repeats = if state == previous { repeats + 1 } else { 1 };
             previous = state;
-            if outcome.check().is_ok() || repeats == MAX_REPEATS {
-                self.copy_libraries(target).await?;
+            if outcome.check().is_err() && repeats < MAX_REPEATS {
+                say("copied the keys that differ; if this repeats, the source still has writers");
+                continue;
+            }
+            self.copy_libraries(target).await?;
+            // The comparison of a few keys is shorter than the time between two writes.
+            tokio::time::sleep(MIN_IDLE.saturating_sub(counted_at.elapsed())).await;
+            self.source.ensure_linked().await?;
+            let written = match (counts, self.write_counts().await?) {
+                (Some(before), Some(after)) => after.changed_since(&before),
+                (None, None) => return Ok(outcome),
+                _ => continue,
+            };
+            if written.is_empty() {
                 return Ok(outcome);
             }
-            say("copied the keys that differ; if this repeats, the source still has writers");
+            say(&format!(
+                "the source had writes during the comparison, which will be repeated: {}",
+                written.join(", ")
+            ));
         }
     }
 

@@ -81,8 +81,8 @@ pub(super) enum KvCommand {
     },
     /// Copies a running etcd into an empty RaftCluster, or DynamoDB tables into a KvStore.
     ///
-    /// A RaftCluster follows etcd until its writers stop, and prints the last revision. Keys keep
-    /// their revisions and leases. It refuses other writes meanwhile.
+    /// A RaftCluster follows etcd until you stop its writers and press Ctrl-C, and prints the last
+    /// revision. Keys keep their revisions and leases. It refuses other writes meanwhile.
     ///
     /// A KvStore reads any DynamoDB endpoint, or a folder in DynamoDB's JSON export format. Requests
     /// are signed with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN and AWS_REGION.
@@ -198,12 +198,12 @@ pub(super) struct CopyOptions {
     /// The file that an interrupted copy resumes from (KvStore). [default: kv-COMMAND.checkpoint]
     #[arg(long, value_name = "FILE")]
     pub checkpoint: Option<PathBuf>,
-    /// Copies later changes from the source's streams until its writers stop (KvStore).
+    /// Copies later changes from the source's streams, until you stop its writers and press Ctrl-C (KvStore).
     #[arg(long)]
     pub follow: bool,
-    /// Stops following when the source has had no write for this long.
-    #[arg(long, value_name = "DURATION", value_parser = crate::units::seconds::<u64>, default_value_t = 10)]
-    pub idle: u64,
+    /// Finishes without Ctrl-C, once the source has had no write for this long.
+    #[arg(long, value_name = "DURATION", value_parser = crate::units::seconds::<u64>)]
+    pub idle: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, Default, ValueEnum)]

@@ -1,5 +1,5 @@
 //! `quorate kv import`: copies etcd's keys at one revision, replays the later revisions, and
-//! compares all keys and copies the leases once the revision stops changing.
+//! compares all keys and copies the leases once the writers have stopped.
 
 use std::collections::{BTreeSet, HashSet};
 use std::time::{Duration, Instant};
@@ -20,6 +20,7 @@ use super::args::ImportArgs;
 use super::etcd_source::{EtcdSource, Refused, Responses};
 use super::output::{emit, progress};
 use super::verify;
+use crate::cutover_signal;
 
 /// As both ends of a range, it selects all keys.
 const ALL_KEYS: Bytes = Bytes::from_static(b"\0");
@@ -32,6 +33,8 @@ const MAX_STEP_LEASES: usize = 10_000;
 /// If more keys change after a comparison, all keys are compared again.
 const MAX_UNVERIFIED_KEYS: usize = 1000;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// How long etcd must have had no write after Ctrl-C.
+const MIN_IDLE: Duration = Duration::from_secs(1);
 /// The time that a lease's holder gets to reconnect, unless the lease's TTL is shorter.
 const RECONNECT_SECONDS: i64 = 60;
 
@@ -48,9 +51,10 @@ pub(super) async fn import(target: &Endpoints, args: &ImportArgs) -> Result<()> 
         unverified: Unverified::All,
     };
     import.send(ImportRequest::default()).await?;
+    let idle = args.copy.idle.map(Duration::from_secs);
     let ended = tokio::select! {
-        ended = import.run(Duration::from_secs(args.copy.idle)) => ended,
-        Ok(()) = tokio::signal::ctrl_c() => Err(anyhow!("interrupted")),
+        ended = import.run(idle) => ended,
+        Ok(()) = tokio::signal::ctrl_c(), if idle.is_some() => Err(anyhow!("interrupted")),
     };
     let (keys, leases) = ended.context(
         "the import is unfinished, and the cluster refuses writes until you run it again",
@@ -105,10 +109,17 @@ impl Unverified {
 
 impl Import<'_> {
     /// Returns the numbers of keys and of leases.
-    async fn run(&mut self, idle: Duration) -> Result<(usize, usize)> {
+    async fn run(&mut self, idle: Option<Duration>) -> Result<(usize, usize)> {
         let keys = self.copy_keys().await?;
+        let until = match idle {
+            Some(idle) => format!(" until it has had no write for {idle:?}"),
+            None => {
+                cutover_signal::has_arrived()?;
+                "; stop its writers, and then press Ctrl-C to finish".into()
+            }
+        };
         progress(&format!(
-            "copied {keys} keys at revision {}; following etcd until it has had no write for {idle:?}",
+            "copied {keys} keys at revision {}; following etcd{until}",
             self.revision
         ));
         let (keys, leases) = self.follow(idle).await?;
@@ -142,17 +153,18 @@ impl Import<'_> {
         Ok(copied)
     }
 
-    /// Replays changes until there is none for `idle`, and all keys have been compared. Returns
-    /// the number of keys in the last full comparison, and the leases.
+    /// Replays changes until there is none for `idle`, or after Ctrl-C, and all keys have been compared.
+    /// Returns the number of keys in the last full comparison, and the leases.
     ///
     /// The comparison precedes the last step, because until then the target has no writers and no
     /// lease expires in it.
-    async fn follow(&mut self, idle: Duration) -> Result<(usize, Vec<ImportedLease>)> {
+    async fn follow(&mut self, idle: Option<Duration>) -> Result<(usize, Vec<ImportedLease>)> {
         let mut changed = Instant::now();
         let mut verified = 0;
         loop {
             let mut leases = None;
-            if changed.elapsed() >= idle {
+            let may_finish = idle.is_some() || cutover_signal::has_arrived()?;
+            if may_finish && changed.elapsed() >= idle.unwrap_or(MIN_IDLE) {
                 verified = self.verify().await?.unwrap_or(verified);
                 // Read before the revision, which then proves that no key has a newer lease.
                 leases = Some(self.read_leases().await?);

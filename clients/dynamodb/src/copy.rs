@@ -29,6 +29,8 @@ pub struct Options {
     pub parallel: usize,
     /// Follows the source's streams until they have had no write for this long.
     pub follow: Option<Duration>,
+    /// Asks whether the user has pressed Ctrl-C. If it is set, a copy follows at least until then.
+    pub have_writers_stopped: Option<fn() -> Result<bool>>,
     /// Whether a target table may already have items.
     pub overwrite: bool,
     /// The file from which an interrupted copy resumes. A finished copy deletes it. The
@@ -216,10 +218,12 @@ impl Job<'_> {
         };
         self.while_polling(followers, copy_tables).await?;
         if let Some(Following { idle, .. }) = self.following {
-            (self.options.report)(&format!(
-                "following {} until it has had no write for {idle:?}",
-                self.source
-            ));
+            let until = if self.have_writers_stopped()? {
+                format!(" until it has had no write for {idle:?}")
+            } else {
+                "; stop its writers, and then press Ctrl-C to finish".into()
+            };
+            (self.options.report)(&format!("following {}{until}", self.source));
             self.last_write.set(Instant::now());
         }
         self.follow(followers).await?;
@@ -358,6 +362,11 @@ impl Job<'_> {
         Ok(tokio::try_join!(work, collect_changes)?.0)
     }
 
+    fn have_writers_stopped(&self) -> Result<bool> {
+        let ask = self.options.have_writers_stopped;
+        ask.map_or(Ok(true), |ask| ask())
+    }
+
     /// Copies changes until the source is idle. Without `--follow`, it does nothing.
     async fn follow(&self, followers: &mut [Follower<'_>]) -> Result<()> {
         let Some(Following { target, idle, .. }) = self.following else {
@@ -365,7 +374,7 @@ impl Job<'_> {
         };
         let mut reported_gap = None;
         loop {
-            let is_idle = self.last_write.get().elapsed() >= idle;
+            let is_idle = self.have_writers_stopped()? && self.last_write.get().elapsed() >= idle;
             let activity = self.poll(followers, is_idle).await?;
             for follower in &mut *followers {
                 let changes = follower.apply(target, self.options.parallel).await?;

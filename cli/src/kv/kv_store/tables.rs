@@ -10,6 +10,7 @@ use quorate_kind_clients::discovery::PortForwards;
 use quorate_outbound::{Outbound, Proxies, Trust, client_config};
 use quorate_resource_client::Access;
 
+use crate::cutover_signal;
 use crate::kv::args::{CopyOptions, ExportArgs, ImportArgs};
 use crate::kv::backend::Target;
 use crate::kv::output::{emit, progress};
@@ -18,6 +19,8 @@ use crate::outbound::outbound;
 
 const PORT: &str = "dynamodb";
 const DEFAULT_PARALLEL: u8 = 8;
+/// How long the streams must have had no write after Ctrl-C. A record appears some time after its write.
+const MIN_IDLE: Duration = Duration::from_secs(10);
 
 pub(super) async fn import(target: Target, args: ImportArgs) -> Result<()> {
     ensure!(
@@ -52,10 +55,13 @@ async fn copy(
     args: CopyOptions,
     command: &str,
 ) -> Result<()> {
+    ensure!(args.follow || args.idle.is_none(), "--idle needs --follow");
+    let idle = args.idle.map_or(MIN_IDLE, Duration::from_secs);
     let options = Options {
         tables: args.table,
         parallel: args.parallel.unwrap_or(DEFAULT_PARALLEL).into(),
-        follow: args.follow.then(|| Duration::from_secs(args.idle)),
+        follow: args.follow.then_some(idle),
+        have_writers_stopped: args.idle.is_none().then_some(cutover_signal::has_arrived),
         overwrite: args.overwrite,
         checkpoint: args
             .checkpoint

@@ -2,7 +2,7 @@
 
 mod mock;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 use anyhow::Result;
@@ -18,6 +18,14 @@ type Trigger = (&'static str, Box<dyn FnOnce()>);
 thread_local! {
     static LINES: RefCell<Vec<String>> = RefCell::default();
     static TRIGGERS: RefCell<Vec<Trigger>> = RefCell::default();
+    /// How many more times the user denies that the writers have stopped.
+    static DENIALS: Cell<usize> = const { Cell::new(0) };
+}
+
+fn have_writers_stopped() -> Result<bool> {
+    let left = DENIALS.replace(DENIALS.get().saturating_sub(1));
+    print(&format!("{left} denials"));
+    Ok(left == 0)
 }
 
 fn print(line: &str) {
@@ -95,6 +103,7 @@ impl Fixture {
             tables: Vec::new(),
             parallel: 2,
             follow: self.follow.then_some(Duration::ZERO),
+            have_writers_stopped: Some(have_writers_stopped),
             overwrite: self.overwrite,
             checkpoint: self.folder.path().join("checkpoint"),
             report: print,
@@ -186,6 +195,15 @@ async fn a_change_that_no_shard_shows_fails_the_copy_until_it_is_written_again()
     fixture.source.table().update(3, 0);
     fixture.copy().await.unwrap();
     fixture.assert_equal();
+}
+
+#[tokio::test]
+async fn a_pause_of_the_writers_does_not_end_the_copy() {
+    let fixture = Fixture::following().await;
+    DENIALS.set(8);
+    when("1 denials", &fixture.source, |table| table.update(20, 0));
+    fixture.copy().await.unwrap();
+    assert_printed("orders: 21 items are equal");
 }
 
 #[tokio::test]

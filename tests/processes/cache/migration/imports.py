@@ -128,7 +128,7 @@ def without_psync(version=None):
         source.client.set("late", 1)
     source.client.delete(source.client.randomkey())
     output = job.finish()
-    assert "SCAN and DUMP instead" in output and "may be lost" in output and "copied the keys that differ" in output, output
+    assert "SCAN and DUMP instead" in output and "may be lost" not in output and "copied the keys that differ" in output, output
     assert_equal(contents(url_of()), contents(source.url))
     assert connect(url_of()).execute_command("fcall", "scanned", 0) == b"scanned"
     source.client.flushall()
@@ -289,6 +289,21 @@ def scanned_replica(version=None):
     job.process.terminate()
     job.wait_for("waiting for a ping")
     replica.client.config_set("masterauth", "sesame")
+    assert "verified 2 keys" in job.output()
+
+
+def write_during_scan(version=None):
+    """A write that the comparison cannot see, because it has already read the key."""
+    source = Server(version)
+    source.client.set("balance", "old")
+    job = Import("demo", "--flush", "--scan", "--from", source.url)
+    job.wait_for("not following")
+    # While this write repeats, every comparison finds equal keys.
+    with repeating(lambda: source.client.eval("redis.call('set', 'balance', 'old')", 0)):
+        job.process.terminate()
+        job.wait_for("which will be repeated: SET")
+        with job.paused():
+            source.client.set("late", 1)
     assert "verified 2 keys" in job.output()
 
 
@@ -475,6 +490,7 @@ for scenario in [
     guarded_source,
     restarted_source,
     scanned_replica,
+    write_during_scan,
     large_library,
     versions,
     lag_and_restarts,

@@ -56,7 +56,7 @@ fn a_source_without_psync_is_scanned_and_a_drained_queue_is_copied_once() -> Res
     quorate_requirements::require!(REDIS_TOOLS);
     run_script(
         &format!("PYTHONPATH='{}'", redis_py_path()?),
-        "imports.py without_psync drained_queue",
+        "imports.py without_psync write_during_scan drained_queue",
     )
 }
 

@@ -40,7 +40,8 @@ refused import etcdctl put early x
 old del --prefix key/1/ >/dev/null
 
 (while [ ! -e stop ]; do old put counter $RANDOM || true; sleep 0.2; done) >/dev/null 2>&1 &
-"${import[@]}" --idle 15 >revision 2>import.log &
+writer=$!
+"${import[@]}" >revision 2>import.log &
 importer=$!
 eventually 'grep copied import.log'
 kill -KILL "$(pid_of "$(status .leader)")" $source_pid
@@ -51,6 +52,11 @@ start_source
   old put late x --lease "$(grant 3600)"
 } >/dev/null
 touch stop
+wait $writer
+# A pause of the writers does not end the import.
+sleep 2
+old put after-pause x >/dev/null
+kill $importer
 wait $importer || fail "$(cat import.log)"
 
 revision=$(cat revision)
