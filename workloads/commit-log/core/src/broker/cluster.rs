@@ -127,8 +127,20 @@ impl Broker {
         now: Millis,
         then: impl FnOnce(&mut Broker, Outcomes) -> R::Response + Send + 'static,
     ) {
+        let bytes = match self.admit_commands(&commands) {
+            Ok(bytes) => bytes,
+            Err(refusal) => {
+                let outcomes = vec![refusal; commands.len()];
+                drop(commands);
+                let response = then(self, outcomes.into_iter());
+                self.clients.respond_with::<R>(call, &response);
+                return;
+            }
+        };
+        self.forwarded_bytes += bytes;
         let call = call.clone();
         let respond = move |broker: &mut Broker, outcomes: Option<Vec<Outcome>>, _: Millis| {
+            broker.forwarded_bytes -= bytes;
             let outcomes = outcomes.unwrap_or_default();
             if let Some(outcome) = outcomes.iter().find(|it| it.is_partition_limit()) {
                 broker.clients.partition_limit.clone_from(&outcome.message);

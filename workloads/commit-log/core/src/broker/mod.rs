@@ -19,6 +19,7 @@ mod external_listener;
 mod markers;
 mod queries;
 mod relay;
+mod request_size;
 #[cfg(test)]
 pub(crate) mod tests;
 mod verification;
@@ -74,6 +75,8 @@ pub struct Broker {
     /// The last report of the metadata group's leader, and when it arrived.
     quorum: Option<(Millis, Quorum)>,
     channel: ClusterChannel<ControllerCallback>,
+    /// The size of the clients' commands that the controller has not answered yet.
+    forwarded_bytes: usize,
     lifecycle: BrokerLifecycle,
     replicas: ReplicaManager,
     groups: GroupCoordinator,
@@ -118,6 +121,7 @@ impl Broker {
             declarations: Arc::default(),
             external_addresses: Default::default(),
             quorum: None,
+            forwarded_bytes: 0,
             users: Users::default(),
             token_logins: BTreeMap::new(),
             channel: ClusterChannel::new(lifecycle.session(), now),

@@ -200,3 +200,32 @@ fn clients_cannot_change_internal_topics() {
         );
     }
 }
+
+#[test]
+fn a_request_and_the_metadata_have_size_limits() {
+    let mut lab = Harness::with_peers(&[&[7]]);
+    lab.broker.settings.max_partitions = 1000;
+    let long = ConfigEntry {
+        name: "leader.replication.throttled.replicas".into(),
+        value: Some(vec!["0:1"; 8000].join(",")),
+    };
+    let mut create = |prefix: usize, count: usize| {
+        let mut request = create_topic("u", &[&[8]]);
+        let topic = request.topics.remove(0);
+        request.topics.extend((0..count).map(|at| NewTopic {
+            name: format!("u{prefix}-{at}"),
+            settings: vec![long.clone()],
+            ..topic.clone()
+        }));
+        let result = lab.call(7, &request).topics.remove(0);
+        (result.error, result.message.unwrap_or_default())
+    };
+    let (error, message) = create(0, 34);
+    assert!(error == ErrorCode::POLICY_VIOLATION && message.contains("split"));
+    for prefix in 0..5 {
+        assert_eq!(create(prefix, 30), (ErrorCode::NONE, String::new()));
+    }
+    let (error, message) = create(5, 1);
+    assert!(error == ErrorCode::POLICY_VIOLATION && message.contains("4 MiB"));
+    assert_eq!(lab.broker.forwarded_bytes, 0);
+}
