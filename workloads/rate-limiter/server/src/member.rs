@@ -23,7 +23,7 @@ use crate::clients::{ClientListeners, memory_limits};
 use crate::counter_store::CounterStore;
 use crate::key_inputs::KeyInputs;
 use crate::limiter::{self, Limiter};
-use crate::metrics::{Metrics, free_bytes_gauge, report_free_space};
+use crate::metrics::Metrics;
 use crate::rule_store::{self, RuleStore};
 use crate::settings::{MemberSettings, Mode};
 use crate::status::StatusReporter;
@@ -37,9 +37,8 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     match &settings.data_dir {
         // Without a Raft log, a full volume only stops the checkpoints, so it needs no reserve.
         Some(dir) if is_standalone => {
-            let free_space = member.open_volume(dir, 0).await?.free_space();
-            let gauge = free_bytes_gauge(&member.registry)?;
-            tokio::spawn(report_free_space(free_space, gauge));
+            let volume = member.open_volume(dir, 0).await?;
+            volume.export_free_bytes(&member.registry)?;
         }
         Some(dir) => drop(member.open_volume(dir, DEFAULT_RESERVE_BYTES).await?),
         None => {}

@@ -2,10 +2,8 @@
 //! was full, with all `decisions`.
 
 use prometheus::{IntCounter, IntCounterVec, IntGauge};
-use quorate_member_runtime::volume::FreeSpace;
 use quorate_rate_limiter_core::{CounterOp, OpResult, Rule, Source};
 use quorate_server_base::metrics::{Registrar, Registry};
-use tokio::sync::watch;
 
 use crate::rules::OVERRIDE_NAME;
 
@@ -22,22 +20,6 @@ pub struct Metrics {
     capacity_rejections: IntCounter,
     in_doubt: IntCounter,
     decisions: IntCounterVec,
-}
-
-/// Registers the gauge of a standalone member's volume. In a cluster, the Raft group has one.
-pub fn free_bytes_gauge(registry: &Registry) -> prometheus::Result<IntGauge> {
-    let add = Registrar::new(registry, "quorate_rate_limiter");
-    add.gauge("free_bytes", "Free bytes in the data directory")
-}
-
-/// Copies each measurement to the gauge.
-pub async fn report_free_space(mut free_space: watch::Receiver<FreeSpace>, gauge: IntGauge) {
-    loop {
-        gauge.set(i64::try_from(free_space.borrow_and_update().bytes).unwrap_or(i64::MAX));
-        if free_space.changed().await.is_err() {
-            return;
-        }
-    }
 }
 
 /// Decision counters by rule index and outcome. The last row is for limit overrides.

@@ -3,7 +3,7 @@
 use quorate_server_base::surface::Surface;
 
 use crate::admission::{AdmissionMetrics, ext_proc};
-use crate::metrics::{Metrics, free_bytes_gauge};
+use crate::metrics::Metrics;
 use crate::{grpc, http, peers};
 
 /// Adds the routes and metrics to `surface`.
@@ -15,7 +15,6 @@ pub fn describe(surface: &mut Surface) -> anyhow::Result<()> {
     surface.routes(ext_proc::table());
     AdmissionMetrics::new(&surface.registry)?;
     Metrics::new(&surface.registry)?;
-    free_bytes_gauge(&surface.registry)?;
     peers::fallback_counter(&surface.registry)?;
     Ok(())
 }

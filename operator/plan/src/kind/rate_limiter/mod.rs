@@ -169,13 +169,7 @@ impl StatefulKind for RateLimiters {
     }
 
     fn disk_reserve(valid: &ValidRateLimiter) -> Option<DiskReserve> {
-        match valid.mode {
-            RateLimiterMode::Cluster => Some(DiskReserve::GROUP),
-            _ => valid.common.storage.is_some().then_some(DiskReserve {
-                metric: "quorate_rate_limiter_free_bytes",
-                ..DiskReserve::GROUP
-            }),
-        }
+        valid.common.storage.is_some().then_some(DiskReserve::GROUP)
     }
 
     fn alerts(valid: &ValidRateLimiter) -> Vec<AlertSpec> {

@@ -4,6 +4,7 @@
 //! are left. Everything else continues in that space, and deleted data is compacted away, so that
 //! writes resume. The ballast covers the case that something else takes the rest.
 
+mod metrics;
 mod startup;
 
 use std::io;
