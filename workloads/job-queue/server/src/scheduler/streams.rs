@@ -1,5 +1,6 @@
 //! Watches and followed logs. A stream reads again after each commit. It ends when the leader changes, and the client resumes it.
 
+use std::hash::{DefaultHasher, Hasher};
 use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,6 +27,8 @@ const MIN_INTERVAL: Duration = Duration::from_millis(100);
 const MAX_INTERVAL: Duration = Duration::from_secs(1);
 /// A workflow's document lists every job, so a fixed interval would make its watch quadratic.
 const INTERVAL_PER_JOB: Duration = Duration::from_micros(200);
+/// What a followed log usually gains between two reads, at most.
+const LOG_READ_BYTES: usize = 512 << 10;
 /// The offset of a log response's first byte.
 const LOG_OFFSET: HeaderName = HeaderName::from_static("quorate-log-offset");
 
@@ -34,9 +37,28 @@ enum Cursor {
     /// A line for each job that has changed.
     Jobs(Filter),
     /// A line with the whole document when it differs from the last.
-    Document(Request, Value),
+    Document(Request, Sent),
     Log(LogCursor),
     Ended,
+}
+
+/// What a watch remembers of its last document, which may take megabytes.
+#[derive(Default, PartialEq)]
+struct Sent {
+    hash: u64,
+    jobs: u64,
+}
+
+impl Sent {
+    fn of(document: &Value, line: &[u8]) -> Self {
+        let mut hasher = DefaultHasher::new();
+        hasher.write(line);
+        let counts = document["jobCounts"].as_object().into_iter().flatten();
+        Self {
+            hash: hasher.finish(),
+            jobs: counts.filter_map(|(_, count)| count.as_u64()).sum(),
+        }
+    }
 }
 
 impl Cursor {
@@ -55,13 +77,10 @@ impl Cursor {
                     .collect()
             }
             Self::Document(request, last) => {
-                let previous =
-                    std::mem::replace(last, handle.request(caller, request.clone()).await?);
-                if previous == *last {
-                    Vec::new()
-                } else {
-                    line(last)
-                }
+                let document = handle.request(caller, request.clone()).await?;
+                let line = line(&document);
+                let previous = std::mem::replace(last, Sent::of(&document, &line));
+                if previous == *last { Vec::new() } else { line }
             }
             &mut Self::Log(cursor) => {
                 let (start, bytes, next) = cursor.read(handle, caller).await?;
@@ -78,14 +97,13 @@ impl Cursor {
         let Self::Document(_, last) = self else {
             return MIN_INTERVAL;
         };
-        let counts = last["jobCounts"].as_object().into_iter().flatten();
-        let jobs: u64 = counts.filter_map(|(_, count)| count.as_u64()).sum();
-        MIN_INTERVAL.max(INTERVAL_PER_JOB * jobs as u32)
+        MIN_INTERVAL.max(INTERVAL_PER_JOB * last.jobs as u32)
     }
 
     fn estimated_bytes(&self) -> usize {
         match self {
             Self::Document(Request::GetJob(_) | Request::ExplainJob(_), _) => SMALL_REPLY_BYTES,
+            Self::Log(_) => LOG_READ_BYTES,
             _ => LARGE_REPLY_BYTES,
         }
     }
@@ -240,7 +258,7 @@ pub(super) async fn watch(
             since: filter.since.or(Some(0)),
             ..filter
         }),
-        other => Cursor::Document(other, Value::Null),
+        other => Cursor::Document(other, Sent::default()),
     };
     let first = cursor.read(&handle, &caller).await?;
     Ok((
