@@ -154,6 +154,11 @@ pub(crate) fn detach(store: &mut Store<'_>, id: i64, key: &[u8]) -> Result<(), S
         return Ok(());
     }
     store.table.delete(&attachment_key(id, key));
+    Ok(())
+}
+
+/// Ends an implicit lease that has lost its last key.
+pub(crate) fn end_if_unused(store: &mut Store<'_>, id: i64) -> Result<(), StateError> {
     let lease = Lease::referenced(store.table, id)?;
     if lease.is_implicit || planted!(GrantedLeaseEndsWithLastKey) {
         let mut has_keys = false;

@@ -1,6 +1,6 @@
 //! The writes of one revision. They are staged in memory, so a request that fails changes nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use bytes::Bytes;
@@ -215,7 +215,7 @@ pub(crate) fn commit(store: &mut Store<'_>, mut changes: Vec<Change>) -> Result<
 pub(crate) fn write_records(store: &mut Store<'_>, changes: &[Change]) -> Result<(), StateError> {
     let lease_of =
         |stored: Option<&[u8]>| stored.map_or(Ok(0), |it| RecordMeta::of(it).map(|it| it.lease));
-    let mut detached = Vec::new();
+    let mut detached = BTreeSet::new();
     for Change {
         key,
         stored,
@@ -232,11 +232,12 @@ pub(crate) fn write_records(store: &mut Store<'_>, changes: &[Change]) -> Result
             lease::attach(store, new, key);
         }
         if new != old && old != 0 {
-            detached.push((old, key));
+            lease::detach(store, old, key)?;
+            detached.insert(old);
         }
     }
-    // Detach last: an implicit lease ends with its last key, and a later change may attach another.
+    // An implicit lease ends with its last key, but a later change may have attached another.
     detached
         .into_iter()
-        .try_for_each(|(id, key)| lease::detach(store, id, key))
+        .try_for_each(|id| lease::end_if_unused(store, id))
 }

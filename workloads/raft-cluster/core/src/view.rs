@@ -175,6 +175,18 @@ impl<'a> View<'a> {
         })
     }
 
+    /// Visits the keys of a lease that has not ended, until `visit` is false.
+    pub fn lease_keys(
+        &self,
+        id: i64,
+        visit: &mut dyn FnMut(&[u8]) -> bool,
+    ) -> Result<(), StateError> {
+        match Lease::live(self, id)? {
+            Some(_) => lease::keys(self, id, visit),
+            None => Ok(()),
+        }
+    }
+
     /// Whether a lease has ended, and ticks are still deleting its keys.
     pub fn is_lease_draining(&self, id: i64) -> Result<bool, StateError> {
         Ok(Lease::read(self, id)?.is_some_and(|lease| lease.ttl == 0))

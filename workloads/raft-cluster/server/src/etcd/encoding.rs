@@ -21,6 +21,8 @@ pub const KVS: u32 = 2;
 const KV: u32 = 2;
 const PREV_KV: u32 = 3;
 const EVENTS: u32 = 11;
+/// The field number of `LeaseTimeToLiveResponse.keys`.
+pub const LEASE_KEYS: u32 = 5;
 
 /// The length of what [`put_pair`] appends.
 pub fn pair_len(key: &[u8], stored: &[u8]) -> usize {
@@ -30,9 +32,14 @@ pub fn pair_len(key: &[u8], stored: &[u8]) -> usize {
 /// Appends a `KeyValue` as a field.
 pub fn put_pair(out: &mut Vec<u8>, field: u32, key: &[u8], stored: &[u8]) {
     begin_field(out, field, field_len(key.len()) + stored.len());
-    begin_field(out, KEY, key.len());
-    out.extend_from_slice(key);
+    put_bytes(out, KEY, key);
     out.extend_from_slice(stored);
+}
+
+/// Appends bytes as a field.
+pub fn put_bytes(out: &mut Vec<u8>, field: u32, bytes: &[u8]) {
+    begin_field(out, field, bytes.len());
+    out.extend_from_slice(bytes);
 }
 
 /// An estimate of what [`put_watch_response`] appends for these changes.

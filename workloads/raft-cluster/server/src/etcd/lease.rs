@@ -11,11 +11,13 @@ use quorate_etcd_proto::{
     LeaseKeepAliveResponse, LeaseLeasesResponse, LeaseRevokeRequest, LeaseStatus,
     LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
 };
-use quorate_grpc::unary::prefixed;
+use quorate_grpc::unary::{PREFIX, prefix, prefixed};
 use quorate_raft_cluster_core::{KvError, Op, Output, View};
 
 use super::call::{Call, Chunks, Response, unexpected_output};
+use super::encoding::{LEASE_KEYS, put_bytes};
 use super::error::Result;
+use super::range;
 use crate::access::Rights;
 
 /// The concurrent renewals of one stream. A client sends those of all its leases over one.
@@ -73,17 +75,30 @@ async fn renew(call: Call, request: Result<Bytes>) -> Result<Bytes> {
     }))
 }
 
-pub async fn time_to_live(
-    call: &Call,
-    request: LeaseTimeToLiveRequest,
-) -> Result<LeaseTimeToLiveResponse> {
+/// Encodes the keys as it reads them, because a list of them is several times larger.
+pub async fn time_to_live(call: &Call, request: LeaseTimeToLiveRequest) -> Result<Response> {
     let rights = call.begin_read(false).await?;
-    let (header, response) = call
-        .server
-        .scan(move |view| Ok(view.time_to_live(request.id, request.keys)?))
-        .await?;
-    check_all(&rights, &response.keys, Type::Read)?;
-    Ok(LeaseTimeToLiveResponse { header, ..response })
+    let LeaseTimeToLiveRequest { id, keys } = request;
+    let encoded = range::buffered(&call.server, move |server, view, max_bytes| {
+        let mut out = Vec::from(prefixed(&LeaseTimeToLiveResponse {
+            header: server.header(view.revision()?),
+            ..view.time_to_live(id, false)?
+        }));
+        if keys {
+            check_all(view, &rights, id, Type::Read)?;
+            view.lease_keys(id, &mut |key| {
+                put_bytes(&mut out, LEASE_KEYS, key);
+                out.len() <= max_bytes
+            })?;
+        }
+        if out.len() > max_bytes {
+            return Err(EtcdError::ResponseTooLarge.into());
+        }
+        let prefix = prefix(out.len() - PREFIX);
+        out[..PREFIX].copy_from_slice(&prefix);
+        Ok(out.into())
+    });
+    encoded.await.map(Response::Message)
 }
 
 /// Needs read access to the keys of all leases.
@@ -93,7 +108,7 @@ pub async fn leases(call: &Call, _: Empty) -> Result<LeaseLeasesResponse> {
         let ids = view.lease_ids()?;
         if !matches!(rights, Rights::All) {
             for id in &ids {
-                check_all(&rights, &view.time_to_live(*id, true)?.keys, Type::Read)?;
+                check_all(view, &rights, *id, Type::Read)?;
             }
         }
         Ok(ids)
@@ -110,13 +125,17 @@ pub fn check_keys(call: &Call, rights: &Rights, lease: i64) -> Result<()> {
     if lease == 0 || matches!(rights, Rights::All) {
         return Ok(());
     }
-    let (_, lease) = call
-        .server
-        .read(|view| Ok(view.time_to_live(lease, true)?))?;
-    Ok(check_all(rights, &lease.keys, Type::Write)?)
+    let check = |view: &View<'_>| check_all(view, rights, lease, Type::Write);
+    call.server.read(check).map(drop)
 }
 
-fn check_all(rights: &Rights, keys: &[Bytes], access: Type) -> Result<(), EtcdError> {
-    keys.iter()
-        .try_for_each(|key| rights.check(access, key, &Bytes::new()))
+fn check_all(view: &View<'_>, rights: &Rights, lease: i64, access: Type) -> Result<(), KvError> {
+    let mut checked = Ok(());
+    if !matches!(rights, Rights::All) {
+        view.lease_keys(lease, &mut |key| {
+            checked = rights.check(access, &Bytes::copy_from_slice(key), &Bytes::new());
+            checked.is_ok()
+        })?;
+    }
+    Ok(checked?)
 }

@@ -121,7 +121,7 @@ pub static METHODS: &[Method] = methods! {
     "/etcdserverpb.Lease/LeaseKeepAlive" ["lease/keepalive"]
         Bidirectional Rights stream lease::keep_alive,
     "/etcdserverpb.Lease/LeaseTimeToLive" ["lease/timetolive" "kv/lease/timetolive"]
-        Unary Rights unary lease::time_to_live,
+        Unary Rights raw lease::time_to_live,
     "/etcdserverpb.Lease/LeaseLeases" ["lease/leases" "kv/lease/leases"]
         Unary Rights unary lease::leases,
     "/v3lockpb.Lock/Lock" ["lock/lock"]
