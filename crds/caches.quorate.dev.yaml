@@ -31,7 +31,7 @@ spec:
     - jsonPath: .status.currentVersion
       name: Version
       type: string
-    - jsonPath: .status.budgetLeft
+    - jsonPath: .status.errorBudgetRemaining
       name: Budget
       type: string
     - jsonPath: .status.conditions[?(@.type=="Ready")].reason
@@ -403,7 +403,7 @@ spec:
                 default:
                   maxClients: 10000
                   maxKeyBytes: 65536
-                  maxOutputBytes: 67108864
+                  maxOutputBytes: 1073741824
                   maxRequestBytes: 16777216
                   maxValueBytes: 8388608
                 description: Per-member limits.
@@ -438,16 +438,16 @@ spec:
                     - message: limits.maxKeyBytes must be 1 to 1048576 (1 MiB); leave it out for 65536 (64 KiB)
                       rule: self >= 1 && self <= 1048576
                   maxOutputBytes:
-                    default: 67108864
+                    default: 1073741824
                     description: >-
-                      Maximum size of a client's output buffer, in bytes. A client that exceeds it is
-                      disconnected.
+                      Maximum size of a client's output buffer, in bytes. A client that exceeds it,
+                      or a quarter of `memory`, is disconnected.
                     format: int64
                     type: integer
                     x-kubernetes-validations:
                     - message: >-
                         limits.maxOutputBytes must be 65536 (64 KiB) to 1073741824 (1 GiB); leave it
-                        out for 67108864 (64 MiB)
+                        out for 1073741824 (1 GiB)
                       rule: self >= 65536 && self <= 1073741824
                   maxRequestBytes:
                     default: 16777216
@@ -537,7 +537,8 @@ spec:
                   clients:
                     description: >-
                       The NetworkPolicy peers that may reach the client and health ports. Absent
-                      admits all unless another policy isolates the pods, and an empty list admits none.
+                      admits all to the client ports unless another policy isolates the pods, and an empty
+                      list admits none.
                     items:
                       properties:
                         ipBlock:
@@ -743,10 +744,100 @@ spec:
                     default: true
                     description: If false, the operator creates no NetworkPolicy and deletes its own.
                     type: boolean
+                  monitoring:
+                    description: >-
+                      Further NetworkPolicy peers that may reach the health port, whose metrics and
+                      status show names such as those of topics and queues. Absent admits the usual
+                      namespaces of Prometheus, unless `clients` is set or another policy isolates the pods.
+                    items:
+                      properties:
+                        ipBlock:
+                          properties:
+                            cidr:
+                              maxLength: 49
+                              type: string
+                            except:
+                              items:
+                                maxLength: 49
+                                type: string
+                              maxItems: 64
+                              type: array
+                          required:
+                          - cidr
+                          type: object
+                        namespaceSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    maxLength: 317
+                                    type: string
+                                  operator:
+                                    enum:
+                                    - In
+                                    - NotIn
+                                    - Exists
+                                    - DoesNotExist
+                                    type: string
+                                  values:
+                                    items:
+                                      maxLength: 63
+                                      type: string
+                                    maxItems: 64
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              maxItems: 64
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              maxProperties: 64
+                              type: object
+                          type: object
+                        podSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    maxLength: 317
+                                    type: string
+                                  operator:
+                                    enum:
+                                    - In
+                                    - NotIn
+                                    - Exists
+                                    - DoesNotExist
+                                    type: string
+                                  values:
+                                    items:
+                                      maxLength: 63
+                                      type: string
+                                    maxItems: 64
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              maxItems: 64
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              maxProperties: 64
+                              type: object
+                          type: object
+                      type: object
+                    maxItems: 64
+                    type: array
                 type: object
                 x-kubernetes-validations:
-                - message: "networkPolicy: clients and egress need enabled: true"
-                  rule: "!has(self.enabled) || self.enabled || !has(self.clients) && !has(self.egress)"
+                - message: "networkPolicy: clients, monitoring and egress need enabled: true"
+                  rule: "!has(self.enabled) || self.enabled || !has(self.clients) && !has(self.monitoring) && !has(self.egress)"
               notifyKeyspaceEvents:
                 description: The keyspace notifications to publish, as in Redis's `notify-keyspace-events`.
                 maxLength: 32
@@ -1438,6 +1529,12 @@ spec:
                   to memory when they are read.
                 nullable: true
                 properties:
+                  enabled:
+                    default: true
+                    description: >-
+                      If false, there is no tier. It removes the tier of a running cache, with the
+                      values in it.
+                    type: boolean
                   size:
                     description: The disk space that each member uses. It may be up to 80% of `storage.size`.
                     maxLength: 24
@@ -1445,9 +1542,10 @@ spec:
                     x-kubernetes-validations:
                     - message: tier.size must be a quantity of at least 16Mi, such as 10Gi
                       rule: isQuantity(self) && quantity(self).compareTo(quantity('16Mi')) >= 0
-                required:
-                - size
                 type: object
+                x-kubernetes-validations:
+                - message: "tier needs either a size or enabled: false"
+                  rule: self.enabled == has(self.size)
               tls:
                 description: TLS certificates. By default the operator issues them, and clients must use TLS.
                 properties:
@@ -1619,13 +1717,13 @@ spec:
               rule: "self.mode == oldSelf.mode || self.mode == 'Replicated' && oldSelf.mode == 'Standalone' && (has(oldSelf.shards) ? oldSelf.shards : 1) == 1"
             - message: "tier or persistence must stay in mode Standalone, because the volume cannot be removed: create a new cache"
               rule: >-
-                self.mode != 'Standalone' || has(self.tier) || !has(self.persistence) ||
-                self.persistence.enabled || !has(oldSelf.tier) && !(has(oldSelf.persistence) &&
-                oldSelf.persistence.enabled)
+                self.mode != 'Standalone' || has(self.tier) && self.tier.enabled ||
+                !has(self.persistence) || self.persistence.enabled || !(has(oldSelf.tier) &&
+                oldSelf.tier.enabled) && !(has(oldSelf.persistence) && oldSelf.persistence.enabled)
             - message: "tier holds evicted values, and by default nothing is evicted: add eviction: S3Fifo or another policy, or remove tier"
-              rule: "!has(self.tier) || (has(self.eviction) ? self.eviction : \"NoEviction\") != 'NoEviction'"
+              rule: "!has(self.tier) || !self.tier.enabled || (has(self.eviction) ? self.eviction : \"NoEviction\") != 'NoEviction'"
             - message: "eviction VolatileTtl moves no values to the tier: choose another policy, or remove tier"
-              rule: "!has(self.tier) || (has(self.eviction) ? self.eviction : \"NoEviction\") != 'VolatileTtl'"
+              rule: "!has(self.tier) || !self.tier.enabled || (has(self.eviction) ? self.eviction : \"NoEviction\") != 'VolatileTtl'"
             - message: "persistence cannot be turned off in mode Replicated or Cluster: keep it, or create a new cache"
               rule: >-
                 self.mode == 'Standalone' || !has(self.persistence) || self.persistence.enabled
@@ -1818,10 +1916,6 @@ spec:
                 required:
                 - name
                 type: object
-              budgetLeft:
-                description: Older name of `errorBudgetRemaining`, with the same value.
-                nullable: true
-                type: string
               chaosRefusedBy:
                 description: "Why scheduled chaos experiments are currently refused: `BudgetBurns` or `BudgetUnknown`."
                 nullable: true
@@ -1894,7 +1988,7 @@ spec:
                     nullable: true
                     properties:
                       cause:
-                        description: What a rebuild has lost, if one began the reset.
+                        description: What a rebuild or a salvage has lost, if one began the reset.
                         nullable: true
                         type: string
                       heldBackups:
@@ -1925,6 +2019,14 @@ spec:
                     required:
                     - id
                     - members
+                    type: object
+                  salvages:
+                    additionalProperties:
+                      format: int64
+                      type: integer
+                    description: >-
+                      When each pod last gave up data in a salvage or an unclean election, in
+                      milliseconds since the Unix epoch.
                     type: object
                   shardLosses:
                     description: The latest loss of each shard that has had one.
@@ -2256,40 +2358,12 @@ spec:
                     description: The phase and the canary step.
                     nullable: true
                     properties:
-                      ails:
-                        description: Older name of `unhealthySince`, with the same value.
-                        format: date-time
-                        nullable: true
-                        type: string
                       analysisRun:
                         description: Name of the AnalysisRun, if Argo Rollouts does the analysis.
                         nullable: true
                         type: string
                       baseline:
                         description: Each member's request counters at the start of the analysis.
-                        items:
-                          description: A snapshot of one member's request counters.
-                          properties:
-                            member:
-                              description: The pod name.
-                              type: string
-                            requests:
-                              description: For each objective, the total requests and those that missed it.
-                              items:
-                                format: int64
-                                type: integer
-                              type: array
-                          required:
-                          - member
-                          - requests
-                          type: object
-                        type: array
-                      begun:
-                        description: Older name of `startedAt`, with the same value.
-                        format: date-time
-                        type: string
-                      counted:
-                        description: Older name of `baseline`, with the same value.
                         items:
                           description: A snapshot of one member's request counters.
                           properties:
@@ -2333,7 +2407,6 @@ spec:
                       startedAt:
                         description: When the rollout started.
                         format: date-time
-                        nullable: true
                         type: string
                       step:
                         default: 0
@@ -2349,9 +2422,9 @@ spec:
                         nullable: true
                         type: string
                     required:
-                    - begun
                     - phase
                     - since
+                    - startedAt
                     - template
                     type: object
                   target:

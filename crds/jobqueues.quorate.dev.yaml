@@ -31,7 +31,7 @@ spec:
     - jsonPath: .status.currentVersion
       name: Version
       type: string
-    - jsonPath: .status.budgetLeft
+    - jsonPath: .status.errorBudgetRemaining
       name: Budget
       type: string
     - jsonPath: .status.conditions[?(@.type=="Ready")].reason
@@ -299,9 +299,7 @@ spec:
                 nullable: true
                 type: integer
               files:
-                description: >-
-                  The store for job files and complete logs. Defaults to the schedulers' own
-                  volumes.
+                description: "The store for job files and complete logs. Defaults to the schedulers' own volumes, as does `files: {}`."
                 nullable: true
                 properties:
                   azure:
@@ -471,8 +469,8 @@ spec:
                     type: object
                 type: object
                 x-kubernetes-validations:
-                - message: files needs exactly one of s3, gcs, azure and volume
-                  rule: "(has(self.s3) ? 1 : 0) + (has(self.gcs) ? 1 : 0) + (has(self.azure) ? 1 : 0) + (has(self.volume) ? 1 : 0) == 1"
+                - message: files takes only one of s3, gcs, azure and volume
+                  rule: "(has(self.s3) ? 1 : 0) + (has(self.gcs) ? 1 : 0) + (has(self.azure) ? 1 : 0) + (has(self.volume) ? 1 : 0) <= 1"
               image:
                 description: >-
                   Container image of the members. Defaults to the operator's image. Set it to
@@ -593,7 +591,8 @@ spec:
                   clients:
                     description: >-
                       The NetworkPolicy peers that may reach the client and health ports. Absent
-                      admits all unless another policy isolates the pods, and an empty list admits none.
+                      admits all to the client ports unless another policy isolates the pods, and an empty
+                      list admits none.
                     items:
                       properties:
                         ipBlock:
@@ -799,10 +798,100 @@ spec:
                     default: true
                     description: If false, the operator creates no NetworkPolicy and deletes its own.
                     type: boolean
+                  monitoring:
+                    description: >-
+                      Further NetworkPolicy peers that may reach the health port, whose metrics and
+                      status show names such as those of topics and queues. Absent admits the usual
+                      namespaces of Prometheus, unless `clients` is set or another policy isolates the pods.
+                    items:
+                      properties:
+                        ipBlock:
+                          properties:
+                            cidr:
+                              maxLength: 49
+                              type: string
+                            except:
+                              items:
+                                maxLength: 49
+                                type: string
+                              maxItems: 64
+                              type: array
+                          required:
+                          - cidr
+                          type: object
+                        namespaceSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    maxLength: 317
+                                    type: string
+                                  operator:
+                                    enum:
+                                    - In
+                                    - NotIn
+                                    - Exists
+                                    - DoesNotExist
+                                    type: string
+                                  values:
+                                    items:
+                                      maxLength: 63
+                                      type: string
+                                    maxItems: 64
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              maxItems: 64
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              maxProperties: 64
+                              type: object
+                          type: object
+                        podSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    maxLength: 317
+                                    type: string
+                                  operator:
+                                    enum:
+                                    - In
+                                    - NotIn
+                                    - Exists
+                                    - DoesNotExist
+                                    type: string
+                                  values:
+                                    items:
+                                      maxLength: 63
+                                      type: string
+                                    maxItems: 64
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              maxItems: 64
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              maxProperties: 64
+                              type: object
+                          type: object
+                      type: object
+                    maxItems: 64
+                    type: array
                 type: object
                 x-kubernetes-validations:
-                - message: "networkPolicy: clients and egress need enabled: true"
-                  rule: "!has(self.enabled) || self.enabled || !has(self.clients) && !has(self.egress)"
+                - message: "networkPolicy: clients, monitoring and egress need enabled: true"
+                  rule: "!has(self.enabled) || self.enabled || !has(self.clients) && !has(self.monitoring) && !has(self.egress)"
               paused:
                 default: false
                 description: >-
@@ -2042,10 +2131,6 @@ spec:
                 required:
                 - name
                 type: object
-              budgetLeft:
-                description: Older name of `errorBudgetRemaining`, with the same value.
-                nullable: true
-                type: string
               chaosRefusedBy:
                 description: "Why scheduled chaos experiments are currently refused: `BudgetBurns` or `BudgetUnknown`."
                 nullable: true
@@ -2118,7 +2203,7 @@ spec:
                     nullable: true
                     properties:
                       cause:
-                        description: What a rebuild has lost, if one began the reset.
+                        description: What a rebuild or a salvage has lost, if one began the reset.
                         nullable: true
                         type: string
                       heldBackups:
@@ -2149,6 +2234,14 @@ spec:
                     required:
                     - id
                     - members
+                    type: object
+                  salvages:
+                    additionalProperties:
+                      format: int64
+                      type: integer
+                    description: >-
+                      When each pod last gave up data in a salvage or an unclean election, in
+                      milliseconds since the Unix epoch.
                     type: object
                   shardLosses:
                     description: The latest loss of each shard that has had one.
@@ -2442,40 +2535,12 @@ spec:
                     description: The phase and the canary step.
                     nullable: true
                     properties:
-                      ails:
-                        description: Older name of `unhealthySince`, with the same value.
-                        format: date-time
-                        nullable: true
-                        type: string
                       analysisRun:
                         description: Name of the AnalysisRun, if Argo Rollouts does the analysis.
                         nullable: true
                         type: string
                       baseline:
                         description: Each member's request counters at the start of the analysis.
-                        items:
-                          description: A snapshot of one member's request counters.
-                          properties:
-                            member:
-                              description: The pod name.
-                              type: string
-                            requests:
-                              description: For each objective, the total requests and those that missed it.
-                              items:
-                                format: int64
-                                type: integer
-                              type: array
-                          required:
-                          - member
-                          - requests
-                          type: object
-                        type: array
-                      begun:
-                        description: Older name of `startedAt`, with the same value.
-                        format: date-time
-                        type: string
-                      counted:
-                        description: Older name of `baseline`, with the same value.
                         items:
                           description: A snapshot of one member's request counters.
                           properties:
@@ -2519,7 +2584,6 @@ spec:
                       startedAt:
                         description: When the rollout started.
                         format: date-time
-                        nullable: true
                         type: string
                       step:
                         default: 0
@@ -2535,9 +2599,9 @@ spec:
                         nullable: true
                         type: string
                     required:
-                    - begun
                     - phase
                     - since
+                    - startedAt
                     - template
                     type: object
                   target:

@@ -25,7 +25,7 @@ spec:
     - jsonPath: .status.currentVersion
       name: Version
       type: string
-    - jsonPath: .status.budgetLeft
+    - jsonPath: .status.errorBudgetRemaining
       name: Budget
       type: string
     - jsonPath: .status.conditions[?(@.type=="Ready")].reason
@@ -672,7 +672,6 @@ spec:
                   rule: "!has(self.steps) || self.strategy == 'Canary' && self.steps.map(step, step.weight).isSorted()"
               security:
                 default:
-                  networkPolicy: ingress
                   podSecurityStandard: restricted
                 description: The NetworkPolicy and the pods' security context.
                 properties:
@@ -879,10 +878,9 @@ spec:
                     maxItems: 64
                     type: array
                   networkPolicy:
-                    default: ingress
                     description: |-
                       `ingress` closes all ports but the application's. `strict` also limits egress to DNS,
-                      `uses`, the trace collector and `egress`. `none` restricts nothing.
+                      `uses`, the trace collector and `egress`. `none` restricts nothing. Defaults to `ingress`.
                     enum:
                     - none
                     - ingress
@@ -907,9 +905,9 @@ spec:
                 type: object
                 x-kubernetes-validations:
                 - message: "security.egress needs networkPolicy: strict"
-                  rule: "!has(self.egress) || self.networkPolicy == 'strict'"
+                  rule: "!has(self.egress) || (has(self.networkPolicy) ? self.networkPolicy : \"ingress\") == 'strict'"
                 - message: "security.clients needs networkPolicy: ingress or strict"
-                  rule: "!has(self.clients) || self.networkPolicy != 'none'"
+                  rule: "!has(self.clients) || (has(self.networkPolicy) ? self.networkPolicy : \"ingress\") != 'none'"
               service:
                 default:
                   type: ClusterIP
@@ -1255,10 +1253,6 @@ spec:
                 items:
                   type: string
                 type: array
-              budgetLeft:
-                description: Older name of `errorBudgetRemaining`, with the same value.
-                nullable: true
-                type: string
               chaosRefusedBy:
                 description: "Why scheduled chaos experiments are currently refused: `BudgetBurns` or `BudgetUnknown`."
                 nullable: true
@@ -1331,7 +1325,7 @@ spec:
                     nullable: true
                     properties:
                       cause:
-                        description: What a rebuild has lost, if one began the reset.
+                        description: What a rebuild or a salvage has lost, if one began the reset.
                         nullable: true
                         type: string
                       heldBackups:
@@ -1362,6 +1356,14 @@ spec:
                     required:
                     - id
                     - members
+                    type: object
+                  salvages:
+                    additionalProperties:
+                      format: int64
+                      type: integer
+                    description: >-
+                      When each pod last gave up data in a salvage or an unclean election, in
+                      milliseconds since the Unix epoch.
                     type: object
                   shardLosses:
                     description: The latest loss of each shard that has had one.
@@ -1589,40 +1591,12 @@ spec:
                     description: The phase and the canary step.
                     nullable: true
                     properties:
-                      ails:
-                        description: Older name of `unhealthySince`, with the same value.
-                        format: date-time
-                        nullable: true
-                        type: string
                       analysisRun:
                         description: Name of the AnalysisRun, if Argo Rollouts does the analysis.
                         nullable: true
                         type: string
                       baseline:
                         description: Each member's request counters at the start of the analysis.
-                        items:
-                          description: A snapshot of one member's request counters.
-                          properties:
-                            member:
-                              description: The pod name.
-                              type: string
-                            requests:
-                              description: For each objective, the total requests and those that missed it.
-                              items:
-                                format: int64
-                                type: integer
-                              type: array
-                          required:
-                          - member
-                          - requests
-                          type: object
-                        type: array
-                      begun:
-                        description: Older name of `startedAt`, with the same value.
-                        format: date-time
-                        type: string
-                      counted:
-                        description: Older name of `baseline`, with the same value.
                         items:
                           description: A snapshot of one member's request counters.
                           properties:
@@ -1666,7 +1640,6 @@ spec:
                       startedAt:
                         description: When the rollout started.
                         format: date-time
-                        nullable: true
                         type: string
                       step:
                         default: 0
@@ -1682,9 +1655,9 @@ spec:
                         nullable: true
                         type: string
                     required:
-                    - begun
                     - phase
                     - since
+                    - startedAt
                     - template
                     type: object
                   target:

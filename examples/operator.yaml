@@ -488,8 +488,6 @@ spec:
           value: "true"
         - name: QUORATE_LEASE_DURATION_SECONDS
           value: "15"
-        - name: QUORATE_LEASE_SECONDS
-          value: "8"
         - name: QUORATE_LOG
           value: info,kube=warn
         - name: QUORATE_LOG_FORMAT

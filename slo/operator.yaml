@@ -5,7 +5,7 @@ groups:
   rules:
   - alert: QuorateOperatorGone
     expr: >-
-      absent(quorate_operator_leads{namespace="quorate-system",pod=~"quorate-operator-.+"} > 0)
+      absent(quorate_operator_is_leader{namespace="quorate-system",pod=~"quorate-operator-.+"} > 0)
     for: 5m
     labels:
       kind: Operator

@@ -668,8 +668,8 @@ groups:
       summary: "RaftCluster default/demo: {{ $labels.peer }} has been more than 1000 entries behind the leader for 10 minutes"
   - alert: QuorateDiskAils
     expr: >-
-      max by (pod, ailment)
-      (quorate_group_ailing{namespace="default",pod=~"demo-rcl-[0-9]+",ailment=~"slow|still"}) > 0
+      max by (pod, reason)
+      (quorate_group_degraded{namespace="default",pod=~"demo-rcl-[0-9]+",reason=~"slow|still"}) > 0
     for: 5m
     labels:
       kind: RaftCluster
@@ -678,7 +678,7 @@ groups:
       severity: ticket
     annotations:
       runbook: docs/runbooks/QuorateDiskAils.md
-      summary: "RaftCluster default/demo: the disk of {{ $labels.pod }} is degraded ({{ $labels.ailment }}). Leadership moves to a healthy member if there is one"
+      summary: "RaftCluster default/demo: the disk of {{ $labels.pod }} is degraded ({{ $labels.reason }}). Leadership moves to a healthy member if there is one"
   - alert: QuorateHashMismatch
     expr: >-
       sum(quorate_raft_cluster_alarm{namespace="default",pod=~"demo-rcl-[0-9]+",alarm="corrupt"}) > 0

@@ -14,7 +14,7 @@ groups:
       objective: availability
   - record: quorate:failures:rate5m
     expr: >-
-      sum(rate(quorate_rate_limiter_crowded_out_total{namespace="default",pod=~"demo-rlm-[0-9]+"}[5m])) or vector(0)
+      sum(rate(quorate_rate_limiter_capacity_rejections_total{namespace="default",pod=~"demo-rlm-[0-9]+"}[5m])) or vector(0)
     labels:
       class: check
       kind: RateLimiter
@@ -131,7 +131,7 @@ groups:
     expr: |-
       quorate:failures:ratio1h{class="check",kind="RateLimiter",name="demo",namespace="default",objective="availability"} > 0.0144
       and quorate:failures:ratio5m{class="check",kind="RateLimiter",name="demo",namespace="default",objective="availability"} > 0.0144
-      and on() sum(increase(quorate_rate_limiter_crowded_out_total{namespace="default",pod=~"demo-rlm-[0-9]+"}[1h])) >= 10
+      and on() sum(increase(quorate_rate_limiter_capacity_rejections_total{namespace="default",pod=~"demo-rlm-[0-9]+"}[1h])) >= 10
     labels:
       class: check
       kind: RateLimiter
@@ -147,7 +147,7 @@ groups:
     expr: |-
       quorate:failures:ratio6h{class="check",kind="RateLimiter",name="demo",namespace="default",objective="availability"} > 0.006
       and quorate:failures:ratio30m{class="check",kind="RateLimiter",name="demo",namespace="default",objective="availability"} > 0.006
-      and on() sum(increase(quorate_rate_limiter_crowded_out_total{namespace="default",pod=~"demo-rlm-[0-9]+"}[6h])) >= 10
+      and on() sum(increase(quorate_rate_limiter_capacity_rejections_total{namespace="default",pod=~"demo-rlm-[0-9]+"}[6h])) >= 10
     labels:
       class: check
       kind: RateLimiter
@@ -266,6 +266,32 @@ groups:
     annotations:
       runbook: docs/runbooks/QuorateClientsRefused.md
       summary: "RateLimiter default/demo: {{ $labels.pod }} is rejecting connections because a port has reached its limit"
+  - alert: QuorateDiskFull
+    expr: >-
+      min by (pod)
+      (quorate_group_free_bytes{namespace="default",pod=~"demo-rlm-[0-9]+"}) < 120795955
+    for: 1m
+    labels:
+      kind: RateLimiter
+      name: demo
+      namespace: default
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateDiskFull.md
+      summary: "RateLimiter default/demo: {{ $labels.pod }} has less than 120795955 bytes of free disk space. It rejects writes below 67108864"
+  - alert: QuorateDiskFills
+    expr: >-
+      min by (pod)
+      (predict_linear(quorate_group_free_bytes{namespace="default",pod=~"demo-rlm-[0-9]+"}[6h], 345600)) < 67108864
+    for: 1h
+    labels:
+      kind: RateLimiter
+      name: demo
+      namespace: default
+      severity: ticket
+    annotations:
+      runbook: docs/runbooks/QuorateDiskFills.md
+      summary: "RateLimiter default/demo: the volume of {{ $labels.pod }} is predicted to fill up within four days"
 - name: RateLimiter default/demo, days
   interval: 4m
   rules:
@@ -327,7 +353,7 @@ groups:
     expr: |-
       quorate:failures:ratio1d{class="check",kind="RateLimiter",name="demo",namespace="default",objective="availability"} > 0.003
       and quorate:failures:ratio2h{class="check",kind="RateLimiter",name="demo",namespace="default",objective="availability"} > 0.003
-      and on() sum(increase(quorate_rate_limiter_crowded_out_total{namespace="default",pod=~"demo-rlm-[0-9]+"}[1d])) >= 10
+      and on() sum(increase(quorate_rate_limiter_capacity_rejections_total{namespace="default",pod=~"demo-rlm-[0-9]+"}[1d])) >= 10
     labels:
       class: check
       kind: RateLimiter
@@ -343,7 +369,7 @@ groups:
     expr: |-
       quorate:failures:ratio3d{class="check",kind="RateLimiter",name="demo",namespace="default",objective="availability"} > 0.001
       and quorate:failures:ratio6h{class="check",kind="RateLimiter",name="demo",namespace="default",objective="availability"} > 0.001
-      and on() sum(increase(quorate_rate_limiter_crowded_out_total{namespace="default",pod=~"demo-rlm-[0-9]+"}[3d])) >= 10
+      and on() sum(increase(quorate_rate_limiter_capacity_rejections_total{namespace="default",pod=~"demo-rlm-[0-9]+"}[3d])) >= 10
     labels:
       class: check
       kind: RateLimiter

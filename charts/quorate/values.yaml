@@ -45,9 +45,6 @@ argoInstanceId: ""
 # How long a standby waits after the leader's last renewal. The leader stops after two thirds of it without a renewal.
 leaseDurationSeconds: 15
 
-# Deprecated: use leaseDurationSeconds. Any value but 8 sets the lease duration.
-leaseSeconds: 8
-
 # The log filter, such as `info` or `info,quorate_manager=debug`.
 log: info,kube=warn
 

@@ -15,7 +15,6 @@
 {{- if not (hasKey .Values "runbookUrl") }}{{ $_ := set .Values "runbookUrl" "" }}{{ end }}
 {{- if not (hasKey .Values "argoInstanceId") }}{{ $_ := set .Values "argoInstanceId" "" }}{{ end }}
 {{- if not (hasKey .Values "leaseDurationSeconds") }}{{ $_ := set .Values "leaseDurationSeconds" 15 }}{{ end }}
-{{- if not (hasKey .Values "leaseSeconds") }}{{ $_ := set .Values "leaseSeconds" 8 }}{{ end }}
 {{- if not (hasKey .Values "log") }}{{ $_ := set .Values "log" "info,kube=warn" }}{{ end }}
 {{- if not (hasKey .Values "tracing") }}{{ $_ := set .Values "tracing" (mustFromJson `{}`) }}{{ end }}
 {{- if not (hasKey .Values "nodeSelector") }}{{ $_ := set .Values "nodeSelector" (mustFromJson `{}`) }}{{ end }}
@@ -32,4 +31,4 @@
 {{- if not (hasKey .Values "guardrails") }}{{ $_ := set .Values "guardrails" (mustFromJson `{"action":"Deny","enabled":false,"engine":"ValidatingAdmissionPolicy","namespaceSelector":{},"skip":[]}`) }}{{ end }}
 {{- if not (hasKey .Values "dashboards") }}{{ $_ := set .Values "dashboards" false }}{{ end }}
 {{- end }}
-{{- define "quorate.ownEnv" }}["QUORATE_IDENTITY","QUORATE_OPERATOR_NAMESPACE","QUORATE_LEASE_NAMESPACE","QUORATE_DEFAULT_IMAGE","QUORATE_NAMESPACE","QUORATE_NAMESPACES","QUORATE_PROMETHEUS","QUORATE_PROMETHEUS_TENANT","QUORATE_PROMETHEUS_FAILURE_POLICY","QUORATE_RULE_LABELS","QUORATE_RUNBOOK_URL","QUORATE_CLUSTER_DOMAIN","QUORATE_ARGO_INSTANCE_ID","QUORATE_APPLICATIONS","QUORATE_LEASE_DURATION_SECONDS","QUORATE_LEASE_SECONDS","QUORATE_LOG","QUORATE_LOG_FORMAT"]{{ end }}
+{{- define "quorate.ownEnv" }}["QUORATE_IDENTITY","QUORATE_OPERATOR_NAMESPACE","QUORATE_LEASE_NAMESPACE","QUORATE_DEFAULT_IMAGE","QUORATE_NAMESPACE","QUORATE_NAMESPACES","QUORATE_PROMETHEUS","QUORATE_PROMETHEUS_TENANT","QUORATE_PROMETHEUS_FAILURE_POLICY","QUORATE_RULE_LABELS","QUORATE_RUNBOOK_URL","QUORATE_CLUSTER_DOMAIN","QUORATE_ARGO_INSTANCE_ID","QUORATE_APPLICATIONS","QUORATE_LEASE_DURATION_SECONDS","QUORATE_LOG","QUORATE_LOG_FORMAT"]{{ end }}

@@ -520,8 +520,6 @@ spec:
           value: {{ $ | include `quorate.applications` }}
         - name: QUORATE_LEASE_DURATION_SECONDS
           value: {{ quote .Values.leaseDurationSeconds }}
-        - name: QUORATE_LEASE_SECONDS
-          value: {{ quote .Values.leaseSeconds }}
         - name: QUORATE_LOG
           value: {{ quote .Values.log }}
         - name: QUORATE_LOG_FORMAT

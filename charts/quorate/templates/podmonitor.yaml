@@ -50,7 +50,7 @@ spec:
         {{- end }}
         summary: "Operator {{ .Release.Namespace }}/quorate-operator: no operator holds the leader lease. Resources keep serving but are not repaired, scaled or upgraded"
       expr: >-
-        absent(quorate_operator_leads{namespace="{{ .Release.Namespace }}",pod=~"quorate-operator-.+"} > 0)
+        absent(quorate_operator_is_leader{namespace="{{ .Release.Namespace }}",pod=~"quorate-operator-.+"} > 0)
       for: 5m
       labels:
         kind: Operator
