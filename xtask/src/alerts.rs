@@ -136,7 +136,7 @@ fn every_alert_is_linked_from_a_panel() {
 fn rules_and_dashboards_query_only_metrics_that_are_exported() {
     let root = crate::root().unwrap();
     let surface = fs::read_to_string(root.join("docs/reference/surface.txt")).unwrap();
-    let kinds = quorate_plan::stateful_kinds().into_iter();
+    let kinds = quorate_plan::stateful_kinds().iter();
     for app in kinds.map(|kind| kind.kind_names().app).chain(["operator"]) {
         let is_exported = |metric: &str| {
             let of = |program| surface.contains(&format!("\nmetric {program} {metric} "));
