@@ -94,7 +94,8 @@ pub enum Request {
     /// A read whose caller has only this much memory for the result. Replicas keep a larger one
     /// to themselves, and the read fails with [`Error::OverBound`].
     Bounded {
-        /// A [`Request::Get`], [`Request::GetMany`] or [`Request::Scan`].
+        /// A [`Request::Get`], [`Request::GetMany`] or [`Request::Scan`], or a
+        /// [`Request::GetForUpdate`], which keeps its latch if it exceeds the bound.
         read: Box<Request>,
         /// The largest total of keys and values.
         max_bytes: usize,
@@ -432,7 +433,10 @@ impl Request {
         match self {
             Self::Get { key, .. } | Self::GetForUpdate { key, .. } => validate_pair(key, None),
             Self::Bounded { read, .. } => match **read {
-                Self::Get { .. } | Self::GetMany(_) | Self::Scan(..) => read.validate(),
+                Self::Get { .. }
+                | Self::GetForUpdate { .. }
+                | Self::GetMany(_)
+                | Self::Scan(..) => read.validate(),
                 _ => Err(Error::Invalid("only a read can have a bound".into())),
             },
             Self::GetMany(keys) | Self::Latch { keys, .. } | Self::Unlatch { keys, .. } => {

@@ -42,5 +42,5 @@ pub use error::Error;
 pub use planted::{Bug, plant};
 pub use runtime::{BoxFuture, Runtime};
 pub use service::{Access, Call, DynamoDb, MAX_REQUEST_BYTES, http_response};
-pub use store::Store;
+pub use store::{Reserved, Store};
 pub use value::stored_item_to_json;

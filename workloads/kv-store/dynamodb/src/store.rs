@@ -3,13 +3,22 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use futures::future::try_join_all;
+use futures::future::{join_all, try_join_all};
 use quorate_kv_store_core::api::{
     self, Batch, Fence, LatchId, Operation, Page, ReadLevel, Request, Response, Scan,
 };
 
 use crate::error::{Result, require};
 use crate::runtime::BoxFuture;
+
+/// The items that a write may read without a reservation, in total and at least for each.
+const FREE_BYTES: usize = 32 << 10;
+const MIN_FREE_ITEM_BYTES: usize = 2 << 10;
+/// A write holds an item as stored, decoded, updated and encoded again.
+const ITEM_COPIES: usize = 4;
+
+/// Memory that is reserved until this is dropped.
+pub type Reserved = Box<dyn Send + Sync>;
 
 /// The store under the DynamoDB API.
 pub trait Store: Send + Sync + 'static {
@@ -24,6 +33,11 @@ pub trait Store: Send + Sync + 'static {
 
     /// The stored size of these keys with their values, without reading the ranges that lie within.
     fn measure(&self, keys: Range<Bytes>) -> BoxFuture<'_, Result<u64, api::Error>>;
+
+    /// Waits for memory for the large items that a write replaces.
+    fn reserve(&self, _bytes: usize) -> BoxFuture<'_, Result<Reserved, api::Error>> {
+        Box::pin(async { Ok(Box::new(()) as Reserved) })
+    }
 }
 
 /// What a read has found under a key.
@@ -56,28 +70,57 @@ impl dyn Store {
         Ok(self.item(read).await?.item)
     }
 
-    /// Latches distinct keys, and reads them all at once. The caller releases the latches, also
-    /// after an error.
+    /// Latches distinct keys, and reads them all at once. Large items are read only once their
+    /// memory is reserved. The caller releases the latches, also after an error.
     pub(crate) async fn get_for_update(
         &self,
         keys: &[Bytes],
         latch: LatchId,
-    ) -> Result<Vec<Stored>> {
-        if let [key] = keys {
+    ) -> Result<(Vec<Stored>, Option<Reserved>)> {
+        let bound = Some((FREE_BYTES / keys.len().max(1)).max(MIN_FREE_ITEM_BYTES));
+        let get = |key: &Bytes| Request::Get {
+            key: key.clone(),
+            level: ReadLevel::Strong,
+        };
+        let results = if let [key] = keys {
             let key = key.clone();
-            return Ok(vec![self.item(Request::GetForUpdate { key, latch }).await?]);
+            vec![
+                self.item(Request::GetForUpdate { key, latch }.within(bound))
+                    .await,
+            ]
+        } else {
+            self.request(Request::Latch {
+                keys: keys.to_vec(),
+                latch,
+            })
+            .await?;
+            join_all(keys.iter().map(|key| self.item(get(key).within(bound)))).await
+        };
+        let (mut small, mut large_bytes) = (Vec::with_capacity(keys.len()), 0);
+        for result in results {
+            small.push(match result {
+                Err(api::Error::OverBound(bytes)) => {
+                    large_bytes += bytes;
+                    None
+                }
+                result => Some(result?),
+            });
         }
-        self.request(Request::Latch {
-            keys: keys.to_vec(),
-            latch,
-        })
-        .await?;
-        let level = ReadLevel::Strong;
-        let reads = keys
-            .iter()
-            .cloned()
-            .map(|key| self.item(Request::Get { key, level }));
-        Ok(try_join_all(reads).await?)
+        if large_bytes == 0 {
+            return Ok((small.into_iter().flatten().collect(), None));
+        }
+        // A write that holds memory has all its latches, so this wait cannot deadlock.
+        let reserved = self.reserve(large_bytes * ITEM_COPIES).await?;
+        let reads = keys.iter().zip(small).map(|(key, stored)| {
+            let read = get(key);
+            async move {
+                match stored {
+                    Some(stored) => Ok(stored),
+                    None => self.item(read).await,
+                }
+            }
+        });
+        Ok((try_join_all(reads).await?, Some(reserved)))
     }
 
     async fn item(&self, request: Request) -> Result<Stored, api::Error> {

@@ -324,7 +324,7 @@ impl Attempt<'_> {
     async fn run(&mut self, writes: &[Write], token: Option<&Token>) -> Result<Option<Outcome>> {
         let store = &self.catalog.store;
         self.latched = writes.iter().map(|write| write.key.clone()).collect();
-        let stored = store.get_for_update(&self.latched, self.latch).await?;
+        let (stored, _reserved) = store.get_for_update(&self.latched, self.latch).await?;
         // The token is read last. Otherwise a retry could miss the token of the original request,
         // see its writes, and report a failed condition.
         if let Some(token) = token

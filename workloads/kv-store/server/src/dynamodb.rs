@@ -15,7 +15,7 @@ use quorate_kv_store_core::api;
 use quorate_kv_store_core::range::{Op, Outcome, Span};
 use quorate_kv_store_dynamodb::sigv4::Signature;
 use quorate_kv_store_dynamodb::{
-    Access, BoxFuture, Call, Config, DynamoDb, Error, MAX_REQUEST_BYTES, Store, Timing,
+    Access, BoxFuture, Call, Config, DynamoDb, Error, MAX_REQUEST_BYTES, Reserved, Store, Timing,
     http_response,
 };
 use quorate_server_base::auth::{Authenticator, DEFAULT_USER};
@@ -72,6 +72,11 @@ impl Store for Handle {
 
     fn count_ranges(&self, keys: Range<Bytes>) -> BoxFuture<'_, Result<usize, api::Error>> {
         Box::pin(self.inspect(|node| node.context().routes.count(keys)))
+    }
+
+    fn reserve(&self, bytes: usize) -> BoxFuture<'_, Result<Reserved, api::Error>> {
+        let reads = ReadBudget::new(client_memory::global().clone(), self.request_timeout());
+        Box::pin(async move { Ok(Box::new(reads.reserve(bytes).await?) as Reserved) })
     }
 
     fn measure(&self, keys: Range<Bytes>) -> BoxFuture<'_, Result<u64, api::Error>> {

@@ -85,6 +85,10 @@ impl Handle {
         &self.0.metrics
     }
 
+    pub fn request_timeout(&self) -> Duration {
+        self.0.request_timeout
+    }
+
     /// Notes that the driver has finished a round.
     pub fn on_round(&self) {
         self.0.rounds.fetch_add(1, Ordering::Relaxed);

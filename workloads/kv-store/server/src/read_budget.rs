@@ -54,11 +54,15 @@ impl ReadBudget {
             }
             // Reads that waited while they hold memory could deadlock.
             reserved.shrink_to(0);
-            let bytes = max_bytes.min(bound * GROWTH);
-            let turn = tokio::time::timeout(self.max_wait, self.memory.reserve(Use::Reply, bytes));
-            let busy = |_| Error::Busy(Exhausted(Use::Reply).to_string());
-            reserved = turn.await.map_err(busy)?;
+            reserved = self.reserve(max_bytes.min(bound * GROWTH)).await?;
         }
+    }
+
+    /// Queues for the memory of a read that is known to be large.
+    pub async fn reserve(&self, bytes: usize) -> Result<Reservation, Error> {
+        let turn = tokio::time::timeout(self.max_wait, self.memory.reserve(Use::Reply, bytes));
+        let busy = |_| Error::Busy(Exhausted(Use::Reply).to_string());
+        turn.await.map_err(busy)
     }
 
     /// Reserves for a read that may turn out to be small. Such reads leave a quarter of the memory

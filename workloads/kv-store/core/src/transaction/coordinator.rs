@@ -94,6 +94,7 @@ impl Coordinator {
                 let get = Get {
                     keys: vec![key],
                     latch: Some(latch),
+                    max_response_bytes: bound.map(|bytes| bytes as u64),
                     ..Get::default()
                 };
                 self.renew_lease(latch, ctx);

@@ -207,7 +207,13 @@ pub async fn batch_write_item(catalog: &Catalog, mut params: Params) -> Result<J
     );
     check_distinct(writes.iter().map(|write| &write.key), DUPLICATE_IN_BATCH)?;
 
-    let results = join_all(writes.iter().map(|write| write.execute(catalog))).await;
+    // An item's memory is reserved only while it is written.
+    let keeps_images = capacity.is_requested();
+    let results = join_all(writes.iter().map(|write| async move {
+        let images = write.execute(catalog).await?;
+        Ok::<_, Error>(keeps_images.then_some(images))
+    }))
+    .await;
     if results.iter().all(Result::is_err) {
         // An unknown outcome takes precedence, because the other errors promise that nothing changed.
         let errors = results.into_iter().filter_map(Result::err);
@@ -218,7 +224,8 @@ pub async fn batch_write_item(catalog: &Catalog, mut params: Params) -> Result<J
     let mut unprocessed = BTreeMap::<String, Vec<Json>>::new();
     for ((write, (name, key)), result) in writes.into_iter().zip(origins).zip(results) {
         match result {
-            Ok(images) => write.charge(&images, &mut capacity),
+            Ok(Some(images)) => write.charge(&images, &mut capacity),
+            Ok(None) => {}
             Err(_) => unprocessed
                 .entry(name)
                 .or_default()

@@ -37,6 +37,8 @@ pub struct MemoryStore {
     pub fails_item_write: bool,
     /// The size of the items that reads have returned.
     pub bytes_read: usize,
+    /// The sizes that writes have reserved.
+    pub reservations: Vec<usize>,
     /// The most requests that have been in progress at once.
     pub max_in_flight: usize,
     in_flight: usize,
@@ -192,6 +194,11 @@ impl Store for Mutex<MemoryStore> {
             let is_upgrading = self.lock().unwrap().is_upgrading;
             Ok(if is_upgrading { 1 } else { level::LATEST })
         })
+    }
+
+    fn reserve(&self, bytes: usize) -> BoxFuture<'_, Result<crate::Reserved, api::Error>> {
+        self.lock().unwrap().reservations.push(bytes);
+        Box::pin(async { Ok(Box::new(()) as crate::Reserved) })
     }
 
     fn count_ranges(&self, _: std::ops::Range<Bytes>) -> BoxFuture<'_, Result<usize, api::Error>> {

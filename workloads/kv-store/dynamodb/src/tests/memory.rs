@@ -62,3 +62,22 @@ async fn a_bounded_read_fails_or_has_its_whole_result() {
         assert!(take_bytes_read(&db) <= 40_000, "{operation}");
     }
 }
+
+#[tokio::test]
+async fn a_write_reserves_memory_once_for_the_large_items_that_it_replaces() {
+    let db = with_items(2, ITEM_BYTES).await;
+    db.put(2, json!({ "S": "small" })).await;
+    db.put(2, json!({ "S": "again" })).await;
+    assert_eq!(db.store.lock().unwrap().reservations, [0; 0]);
+    let check = |it| {
+        let condition = "attribute_exists(p)";
+        json!({ "Delete": { "TableName": "items", "Key": key(it), "ConditionExpression": condition } })
+    };
+    let deletes = json!({ "TransactItems": Json::from_iter((0..3).map(check)) });
+    db.ok("TransactWriteItems", deletes).await;
+    let reservations = db.store.lock().unwrap().reservations.clone();
+    assert!(
+        matches!(reservations[..], [bytes] if bytes > 2 * ITEM_BYTES),
+        "{reservations:?}"
+    );
+}
