@@ -24,5 +24,8 @@ pub(crate) const MAX_OFFSET: i64 = 10_000;
 pub(crate) const MAX_GROUPING_SETS: usize = 1024;
 /// Variables of a `PATTERN`.
 pub(crate) const MAX_VARIABLES: usize = 100;
+/// Regular expressions that compile to more than [`LARGE_REGEX_BYTES`]. `a{300000}` takes 10 MB.
+pub(crate) const MAX_LARGE_REGEXES: usize = 16;
+pub(crate) const LARGE_REGEX_BYTES: usize = 128 << 10;
 /// Errors that are reported for one script.
 pub(crate) const MAX_ERRORS: usize = 20;

@@ -1,15 +1,40 @@
 //! Translates Java's regular expressions and `SIMILAR TO` patterns for `regex_lite`.
 
-use regex_lite::Regex;
+use std::cell::Cell;
+
+use regex_lite::{Regex, RegexBuilder};
 
 use super::{CallError, Checked, constant};
 use crate::expr::Expr;
+use crate::limits::{LARGE_REGEX_BYTES, MAX_LARGE_REGEXES};
+
+thread_local! {
+    /// The large regular expressions so far. Each script is compiled on a thread of its own.
+    static LARGE_REGEXES: Cell<usize> = const { Cell::new(0) };
+}
 
 pub(super) fn compile(pattern: &Expr) -> Checked<Regex> {
     let pattern = constant(pattern, "regular expression")?;
-    Regex::new(pattern)
-        .or_else(|_| Regex::new(&escape_hyphens(pattern)))
+    build(pattern)
+        .or_else(|_| build(&escape_hyphens(pattern)))
         .map_err(|error| CallError::Other(format!("invalid regular expression: {error}")))
+}
+
+fn build(pattern: &str) -> Result<Regex, String> {
+    let small = RegexBuilder::new(pattern)
+        .size_limit(LARGE_REGEX_BYTES)
+        .build();
+    match small.map_err(|error| error.to_string()) {
+        Err(error) if error.contains("size limit") => {}
+        other => return other,
+    }
+    LARGE_REGEXES.set(LARGE_REGEXES.get() + 1);
+    if LARGE_REGEXES.get() > MAX_LARGE_REGEXES {
+        return Err(format!(
+            "the script has more than {MAX_LARGE_REGEXES} large ones; use smaller repetition counts"
+        ));
+    }
+    Regex::new(pattern).map_err(|error| error.to_string())
 }
 
 /// Java takes a hyphen after a class, as in `[\w-.]`, literally instead of as a range.

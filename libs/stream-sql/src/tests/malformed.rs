@@ -100,6 +100,7 @@ fn deep_and_exponential_scripts_are_refused() {
         views("SELECT n FROM # UNION ALL SELECT n FROM #"),
         views("SELECT *, * FROM #"),
         views("SELECT ROW(n, n) AS n FROM #"),
+        select(["REGEXP(customer, 'a{9000}')"; 17].join(" OR ")),
         " ".repeat(crate::MAX_SCRIPT_BYTES),
     ] {
         let error = try_plan(&sql)
@@ -111,6 +112,8 @@ fn deep_and_exponential_scripts_are_refused() {
     for sql in [
         select(nested("", "n = 0", " OR n = 1", 2000)),
         views("SELECT n + n AS n FROM #"),
+        select(["REGEXP(customer, 'a{9000}')"; 16].join(" OR ")),
+        select(["REGEXP(customer, '\\w{1,255}')"; 50].join(" OR ")),
     ] {
         assert_eq!(try_plan(&sql).err(), None);
     }
