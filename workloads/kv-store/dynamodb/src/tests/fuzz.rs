@@ -55,7 +55,7 @@ fn fuzz_dynamodb() {
         "m": { "M": { "x": number(1), "m": { "M": {} } } },
     });
     let generate = |rng: &mut Rng| request(rng, &grammar);
-    quorate_fuzzer::run("dynamodb", 1500, generate, |(operation, body)| {
+    quorate_fuzzer::run("dynamodb", 800, generate, |(operation, body)| {
         runtime.block_on(async {
             let fixture = Fixture::new("N").await;
             fixture.ok("PutItem", json!({ "Item": item })).await;

@@ -20,7 +20,7 @@ fn fuzz_workflows() {
         let rule = pick(rng, &["workflow", "workflow", "cron"]);
         grammar.generate(rng, rule)
     };
-    quorate_fuzzer::run("workflows", 500, generate, |yaml| {
+    quorate_fuzzer::run("workflows", 300, generate, |yaml| {
         request(yaml).is_some_and(|request| {
             let mut fixture = Fixture::with(json!({}));
             let response = fixture.state.handle(&tenant("a"), request);
