@@ -158,20 +158,19 @@ impl Listener {
         });
         let executor = InlineExecutor::default();
         let served = connection.clone().start(conn, executor.clone(), watcher);
-        let timed_out = async {
+        let silent = async {
             tokio::time::sleep(FIRST_HEADER_TIMEOUT).await;
             if connection.has_request.load(Relaxed) {
-                connection
-                    .stalls
-                    .stalled(self.server.is_contended.subscribe())
-                    .await;
+                std::future::pending().await
             }
         };
+        let is_contended = self.server.is_contended.subscribe();
         self.open.inc();
         let ended = tokio::select! {
             biased;
             ended = executor.run(served) => ended,
-            () = timed_out => Err(io::ErrorKind::TimedOut.into()),
+            () = silent => Err(io::ErrorKind::TimedOut.into()),
+            () = connection.stalls.stalled(is_contended) => Err(io::ErrorKind::TimedOut.into()),
         };
         self.open.dec();
         ended
