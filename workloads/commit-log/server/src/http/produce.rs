@@ -1,6 +1,7 @@
 //! `POST /topics/{topic}/records`: appends records to one partition, all or none, with `acks=all`.
 
 use std::collections::BTreeSet;
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +12,8 @@ use quorate_commit_log_core::cluster::acls::Operation;
 use quorate_kafka::apis::ProduceRequest;
 use quorate_kafka::{ErrorCode, NewRecord, ProducerStamp, build_batch, partition_for};
 use quorate_server_base::http::problem::{ApiError, HttpError, bad_request};
-use serde::{Deserialize, Serialize};
+use serde::de::{Error, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
 use super::auth::require;
@@ -22,13 +24,44 @@ use super::{Api, Name, json_body, name};
 use crate::data::now;
 
 const ACK_TIMEOUT_MS: i32 = 5000;
+/// A parsed record takes about 100 bytes, however short its JSON is.
+const MAX_RECORDS: usize = 50_000;
 
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = ProduceBody)]
 struct Body {
     partition: Option<usize>,
+    #[serde(deserialize_with = "bounded_records")]
+    #[schema(max_items = 50000)]
     records: Vec<Record>,
+}
+
+/// Stops at the first record beyond the limit, before the rest is allocated.
+fn bounded_records<'de, D: Deserializer<'de>>(json: D) -> Result<Vec<Record>, D::Error> {
+    struct Bounded;
+
+    impl<'de> Visitor<'de> for Bounded {
+        type Value = Vec<Record>;
+
+        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            f.write_str("a list of records")
+        }
+
+        fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Vec<Record>, A::Error> {
+            let mut records = Vec::new();
+            while let Some(record) = list.next_element()? {
+                if records.len() == MAX_RECORDS {
+                    let reason = format!("a request has at most {MAX_RECORDS} records");
+                    return Err(A::Error::custom(reason));
+                }
+                records.push(record);
+            }
+            Ok(records)
+        }
+    }
+
+    json.deserialize_seq(Bounded)
 }
 
 #[derive(Deserialize, ToSchema)]
@@ -64,7 +97,7 @@ pub async fn produce(
         access.topic(Operation::Write, &topic),
         "No ACL allows Write on the topic.",
     )?;
-    // Nothing is awaited while the parsed body exists: empty records take 20 times their JSON.
+    // Nothing is awaited while the parsed body exists, because short records exceed its reservation.
     let metadata = api.metadata().await?;
     let (body, memory) = json_body::<Body>(request).await?;
     let partitions = &metadata

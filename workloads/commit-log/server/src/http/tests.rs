@@ -97,6 +97,17 @@ fn records_are_returned_as_text_or_base64_within_limits() {
 }
 
 #[test]
+fn a_request_has_a_limited_number_of_records() {
+    let server = TestServer::start();
+    server.member.write(&[]);
+    for (count, status) in [(50_000, 200), (50_001, 400)] {
+        let body = json!({ "records": vec![json!({}); count] });
+        assert_eq!(server.send("POST /topics/t/records", &body).0, status);
+    }
+    server.member.stop();
+}
+
+#[test]
 fn a_body_is_reserved_before_it_arrives() {
     use quorate_server_base::client_memory::{Use, global};
 
