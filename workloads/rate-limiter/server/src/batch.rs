@@ -1,6 +1,7 @@
 //! The RateLimiter's batch gRPC service: several Envoy requests in one call, to amortize the per-call overhead.
 
 use futures::future::join_all;
+use quorate_server_base::client_memory::{self, Exhausted, Use};
 use tonic::Status;
 
 use crate::envoy::Envoy;
@@ -16,6 +17,9 @@ pub mod proto {
 /// The gRPC method's path.
 pub const ROUTE: &str = "/quorate.ratelimiter.v1.RateLimitBatchService/ShouldRateLimit";
 
+/// The memory of a parsed check and its result. In a request, a check may take only three bytes.
+const BYTES_PER_CHECK: usize = 256;
+
 /// Decides each request independently.
 pub async fn handle(
     envoy: &Envoy,
@@ -23,16 +27,29 @@ pub async fn handle(
 ) -> Result<proto::RateLimitBatchResponse, Status> {
     // Validate all requests before any is counted.
     batch.requests.iter().try_for_each(Envoy::check)?;
-    let mut responses = Vec::with_capacity(batch.requests.len());
-    for requests in batch.requests.chunks(MAX_CONCURRENT_CHECKS) {
-        responses.extend(
-            join_all(
-                requests
-                    .iter()
-                    .map(|request| envoy.should_rate_limit(request)),
-            )
-            .await,
-        );
-    }
+    let decided = decide_all(&batch.requests, |it| envoy.should_rate_limit(it)).await;
+    let responses =
+        decided.map_err(|exhausted| Status::resource_exhausted(exhausted.to_string()))?;
     Ok(proto::RateLimitBatchResponse { responses })
+}
+
+/// Decides the checks of a batch of any protocol, or none if memory is short.
+pub async fn decide_all<'a, C, F: Future>(
+    checks: &'a [C],
+    decide: impl Fn(&'a C) -> F,
+) -> Result<Vec<F::Output>, Exhausted> {
+    let _memory = client_memory::global()
+        .try_reserve(Use::Request, checks.len() * BYTES_PER_CHECK)
+        .inspect_err(Exhausted::record)?;
+    let mut results = Vec::with_capacity(checks.len());
+    // Run concurrently, so that the timeouts for an unreachable owner do not add up.
+    for chunk in checks.chunks(MAX_CONCURRENT_CHECKS) {
+        if !results.is_empty() {
+            // A local decision never waits, so a large batch would keep the thread to itself.
+            tokio::task::yield_now().await;
+        }
+        let decisions: Vec<_> = chunk.iter().map(&decide).collect();
+        results.extend(join_all(decisions).await);
+    }
+    Ok(results)
 }

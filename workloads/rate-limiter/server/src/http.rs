@@ -10,7 +10,6 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use axum::{Json, Router};
-use futures::future::join_all;
 use quorate_rate_limiter_core::{Action, DecisionMode, Descriptor, OnPartition, Sharing, Source};
 use quorate_server_base::http::admission::ConnectionUsage;
 use quorate_server_base::http::body::{Object, object};
@@ -23,8 +22,8 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::api::Api;
+use crate::batch::decide_all;
 use crate::headers::{Headers, LEGACY_HEADERS, POLICY, RATE_LIMIT, legacy_values};
-use crate::limiter::MAX_CONCURRENT_CHECKS;
 use crate::verdict::{RuleResult, Verdict};
 
 #[derive(Deserialize, ToSchema)]
@@ -259,14 +258,11 @@ async fn batch(
 ) -> Result<Response, ApiError> {
     let (bytes, _admitted) = api.bytes(&usage, &headers, body).await?;
     let request: BatchRequest = object(&bytes)?;
-    let mut results = Vec::with_capacity(request.checks.len());
-    // Run concurrently, so that the timeouts for an unreachable owner do not add up.
-    for checks in request.checks.chunks(MAX_CONCURRENT_CHECKS) {
-        let verdicts = checks
-            .iter()
-            .map(|it| api.evaluate(&it.0, DecisionMode::Decide));
-        results.extend(join_all(verdicts).await.iter().map(check_response));
-    }
+    let api = &*api;
+    let results = decide_all(&request.checks, |check| async move {
+        check_response(&api.evaluate(&check.0, DecisionMode::Decide).await)
+    });
+    let results = results.await?;
     let json = serde_json::to_vec(&BatchResponse { results }).expect("the results are JSON");
     let body = api.admission.response_body(&usage, json.into())?;
     Ok(([(CONTENT_TYPE, "application/json")], body).into_response())
