@@ -205,8 +205,10 @@ fn only_the_claims_of_a_removed_region_are_deleted() {
     ] {
         let mut scenario = Scenario::new();
         let labels = json!({ "app.kubernetes.io/component": region, crate::OWNER_UID: owner });
-        let claim =
-            parse(json!({ "metadata": { "name": name, "uid": "claim", "labels": labels } }));
+        let (mark, release) = crate::lost_status::DEFAULTS;
+        let claim = parse(json!({ "metadata": {
+            "name": name, "uid": "claim", "labels": labels, "annotations": { mark: release },
+        } }));
         scenario.observed.claims.insert(name.to_owned(), claim);
         assert_eq!(
             scenario.decide().actions.len(),

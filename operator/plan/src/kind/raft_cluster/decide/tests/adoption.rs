@@ -130,24 +130,32 @@ fn claims_that_are_deleted_with_their_resource_are_not_adopted() {
 fn claims_of_an_earlier_release_are_adopted_only_once_the_changed_defaults_are_stated() {
     let mut again = recreate(&Scenario::formed(3), "resource-2");
     let spec = again.resource["spec"].as_object_mut().unwrap();
-    spec.retain(|name, _| name != "auth" && name != "tls");
-    let adopts = |it: &Scenario| it.refusals().is_empty() && !it.decide().actions.is_empty();
-    assert!(adopts(&again));
+    spec.retain(|name, value| name != "auth" && name != "tls" && !value.is_null());
+    let refusal = |it: &Scenario| {
+        let desired = Erased::<RaftClusters>::new().validate(&it.resource, &it.desired().env);
+        let desired = desired.unwrap_or_else(|error| panic!("{error}"));
+        let mut decision = desired.decide(&it.observed, jiff::Timestamp::UNIX_EPOCH);
+        let refusal = decision.refusals.pop().map(|it| it.message);
+        assert_eq!(decision.actions.is_empty(), refusal.is_some());
+        // A record would bind the edit that the message asks for.
+        assert_eq!(decision.status.common().applied_spec, None);
+        refusal
+    };
+    assert_eq!(refusal(&again), None);
 
     for claim in again.observed.claims.values_mut() {
         let annotations = claim.metadata.annotations.as_mut().unwrap();
         annotations.remove(crate::lost_status::DEFAULTS.0).unwrap();
     }
-    assert_eq!(again.step(), "replicas 0 partition 0");
-    let message = again.message("Degraded");
+    let message = refusal(&again).unwrap();
     assert!(
         message.contains("Add `auth: {anonymous: true}`") && message.contains("`tls: {}`"),
         "{message}"
     );
     again.resource["spec"]["auth"] = json!({});
-    assert!(!adopts(&again));
+    assert!(!refusal(&again).unwrap().contains("spec.auth"));
     again.resource["spec"]["tls"] = json!({ "clients": "Plaintext" });
-    assert!(adopts(&again));
+    assert_eq!(refusal(&again), None);
 }
 
 #[test]
