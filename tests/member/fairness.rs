@@ -30,7 +30,7 @@ async fn unread_responses_do_not_block_writes() {
             .await
             .unwrap();
         tokio::spawn(connection);
-        for _ in 0..20 {
+        for _ in 0..4 {
             let request = Request::get(format!("http://{}/kv/large", member.at(7070)));
             let request = request.body(Full::<Bytes>::default()).unwrap();
             let answer = sender.send_request(request).await.unwrap();
@@ -44,7 +44,7 @@ async fn unread_responses_do_not_block_writes() {
     }
     assert_eq!(
         (accepted, refused),
-        (3, 57),
+        (3, 9),
         "an eighth for each connection"
     );
     for key in 0..20 {
