@@ -78,7 +78,8 @@ pub fn reply_bytes(result: &Result<Response, Error>) -> usize {
     outcomes.map(outcome_bytes).sum()
 }
 
-fn item_bytes(item: &Item) -> usize {
+/// The approximate memory of a value.
+pub fn item_bytes(item: &Item) -> usize {
     let field_bytes = |(name, item): &(Bytes, Item)| name_bytes(name) + item_bytes(item);
     size_of::<Item>()
         + match &item.value {

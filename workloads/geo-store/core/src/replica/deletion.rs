@@ -12,7 +12,7 @@ use super::table::Record;
 use super::transaction::{DELTA_BYTES, Transaction};
 
 /// The tombstones that the requests of one batch write for the children of deleted keys.
-const MAX_DELETED_BYTES: usize = 4 << 20;
+pub const MAX_DELETED_BYTES: usize = 4 << 20;
 /// What each further request may still write, because a small key is cheaper to delete than to hide.
 const MIN_DELETED_BYTES: usize = 16 << 10;
 

@@ -41,7 +41,9 @@ pub fn item(tokens: &Tokens, target: &Target, item: &Item) -> Vec<u8> {
         name: None,
     });
     // A JSON register may contain line breaks between its tokens.
-    json.retain(|byte| !matches!(byte, b'\n' | b'\r'));
+    if json.contains(&b'\n') || json.contains(&b'\r') {
+        json.retain(|byte| !matches!(byte, b'\n' | b'\r'));
+    }
     json
 }
 

@@ -12,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::session::{Session, unexpected_outcome};
 use crate::handle::Watch;
+use crate::pending::item_bytes;
 
 /// The pause between two reads, so that the watchers of a busy key do not crowd out its writers.
 const MIN_READ_INTERVAL: Duration = Duration::from_millis(10);
@@ -97,20 +98,21 @@ impl Watcher {
         encode: &(impl Fn(&Session, Option<Item>) -> Bytes + Sync),
     ) -> Result<Bytes, Error> {
         let memory = client_memory::global();
-        let item = self.next().await?;
-        let bytes = encode(&self.session, item);
-        let length = bytes.len();
-        if let Ok(reserved) = memory.try_reserve(Use::Reply, length) {
-            return Ok(reserved.attach(bytes));
-        }
-        // A waiting watch holds no value. It reads the then current one.
-        drop(bytes);
-        let mut reserved = memory.reserve(Use::Reply, length).await;
-        // A read waits while the memory is full, so it must not hold any that it could be waiting for.
-        reserved.shrink_to(length.min(memory.limit(Use::Reply) / 2));
-        self.digest = None;
-        self.refresh().await?;
-        let item = self.unsent.take().expect("there was no digest to match");
+        let mut item = self.next().await?;
+        // The read below waits while the memory is full, so it must not be filled by this watch.
+        let length = item.as_ref().map_or(0, item_bytes);
+        let length = length.min(memory.limit(Use::Reply) / 2);
+        let mut reserved = if let Ok(reserved) = memory.try_reserve(Use::Reply, length) {
+            reserved
+        } else {
+            // A waiting watch holds no value. It reads the then current one.
+            drop(item);
+            let reserved = memory.reserve(Use::Reply, length).await;
+            self.digest = None;
+            self.refresh().await?;
+            item = self.unsent.take().expect("there was no digest to match");
+            reserved
+        };
         let bytes = encode(&self.session, item);
         reserved.shrink_to(bytes.len());
         reserved.grow(bytes.len() - reserved.bytes());

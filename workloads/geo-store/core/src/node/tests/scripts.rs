@@ -34,8 +34,8 @@ impl Cluster {
 #[test]
 fn a_sweep_that_exceeds_a_limit_is_reported_and_finishes_with_more_memory() {
     let mut cluster = Cluster::of(&[("eu", 1, 1)]);
-    for first in (0..2500).step_by(100) {
-        let jobs = (first..first + 100).map(|it| format!(" 1 {it:0>4000}"));
+    for first in (0..500).step_by(100) {
+        let jobs = (first..first + 100).map(|it| format!(" 1 {it:x<1000}"));
         cluster.redis(0, &format!("zadd delayed{}", String::from_iter(jobs)));
     }
     let aborts = Arc::new(Mutex::new(Vec::new()));
@@ -52,15 +52,23 @@ fn a_sweep_that_exceeds_a_limit_is_reported_and_finishes_with_more_memory() {
         let counts = cluster.redis(0, "zcard delayed, llen queue, llen notify");
         (reply.output, counts)
     };
-    assert_eq!(sweep(8 << 20, 32 << 20).1, ":2500 :0 :0");
-    assert_eq!(sweep(16 << 20, 16 << 20).1, ":2500 :0 :0");
+    assert_eq!(sweep(100 << 10, 32 << 20).1, ":500 :0 :0");
+    assert_eq!(sweep(16 << 20, 100 << 10).1, ":500 :0 :0");
     let (reply, counts) = sweep(16 << 20, 32 << 20);
-    assert_eq!(counts, ":0 :2500 :2500");
-    assert!(reply.starts_with(b"*2500\r\n") && reply.len() > 2500 * 4000);
+    assert_eq!(counts, ":0 :500 :500");
+    assert!(reply.starts_with(b"*500\r\n") && reply.len() > 500 * 1000);
+    let fill = |megabytes| {
+        let push = "redis.call('rpush', 'l', string.rep('x', 1e6))";
+        format!("redis.call('del', 'l') for _ = 1, {megabytes} do {push} end return 1")
+    };
+    assert!(words(&cluster.eval(0, &fill(40), "0")).contains("its writes (32 MiB)"));
+    assert_eq!(words(&cluster.eval(0, &fill(20), "0")), ":1");
+    let read = cluster.eval(0, "return redis.call('lrange', 'l', 0, 11)", "0");
+    assert!(read.output.len() > 12_000_000);
     let aborts = aborts.lock().unwrap();
-    assert_eq!(aborts.len(), 2);
-    assert!(aborts[0].contains("a reply (8 MiB). Raise spec.resources"));
-    assert!(aborts[1].contains("its writes (16 MiB). Raise spec.resources"));
+    assert_eq!(aborts.len(), 3);
+    assert!(aborts[0].contains("a reply (0 MiB). Raise spec.resources"));
+    assert!(aborts[1].contains("its writes (0 MiB). Raise spec.resources"));
 }
 
 #[test]

@@ -263,7 +263,12 @@ fn a_set_of_any_size_can_be_drained_and_leaves_no_index() {
         format!(":13000 {} 0", name(0))
     );
     assert!(a.redis("zrange z 0 -1").contains("read less at a time"));
-    assert_eq!(a.redis("zremrangebyscore z -inf inf"), ":12999");
+    let refusal = a.redis("zremrangebyscore z -inf inf");
+    assert!(refusal.contains("remove less at a time"), "{refusal}");
+    for (max, count) in [(3000, 3000), (6000, 3000), (9500, 3500), (13_000, 3499)] {
+        let command = format!("zremrangebyscore z -inf {max}");
+        assert_eq!(a.redis(&command), format!(":{count}"));
+    }
     a.prune();
     assert_eq!(a.stored_indexes(), []);
 }

@@ -4,18 +4,20 @@ use super::harness::*;
 use super::indexes::index_pairs;
 use super::redis_client::pipeline;
 use crate::replica::Delta;
+use crate::replica::deletion::MAX_DELETED_BYTES;
 
-const MEMBERS: usize = 12_000;
+const MEMBERS: usize = 5000;
 
-/// Two replicas of a sorted set `z` of about 12 MB.
+/// Two replicas of a sorted set `z` of about 1 MB. Other deletions have used up the batch of the first.
 fn large_set() -> [Member; 2] {
     let [mut a, mut b] = members();
     for first in (0..MEMBERS).step_by(100) {
-        let pairs = (first..first + 100).map(|it| format!(" {it} {it:0>1000}"));
+        let pairs = (first..first + 100).map(|it| format!(" {it} {it:x<150}"));
         b.apply(&run(&mut a, &format!("zadd z{}", String::from_iter(pairs))));
     }
     a.flush();
     b.flush();
+    a.replica.table.deleted_bytes = MAX_DELETED_BYTES;
     [a, b]
 }
 
@@ -31,7 +33,7 @@ fn size(deltas: &[Delta]) -> usize {
 fn maintain_until(a: &mut Member, b: &mut Member, rows: u64) {
     for _ in 0..1000 {
         let deltas = a.maintain(&a.version(), Some(&[a.actor(), b.actor()]), 4096);
-        assert!(size(&deltas) < 1 << 20, "{}", size(&deltas));
+        assert!(size(&deltas) < 600 << 10, "{}", size(&deltas));
         b.apply(&deltas);
         a.flush();
         if a.replica.stats().rows == rows {
@@ -48,7 +50,7 @@ fn a_large_key_is_gone_at_once_and_deleted_in_steps_and_a_concurrent_member_stay
     let [mut a, mut b] = large_set();
     let concurrent = run(&mut b, "zadd z 1 concurrent");
     let deleted = run(&mut a, "del z");
-    assert!(size(&deleted) < 5 << 20, "{}", size(&deleted));
+    assert!(size(&deleted) < 64 << 10, "{}", size(&deleted));
     assert_eq!(a.redis("exists z, zcard z, zadd z 2 later"), ":0 :0 :1");
     a.apply(&concurrent);
     b.apply(&deleted);
