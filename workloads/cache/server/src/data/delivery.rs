@@ -62,8 +62,15 @@ fn post(server: &mut Server, client: &Client, write: impl FnOnce(&mut Vec<u8>)) 
     }
     // Half of the limit, so that one slow subscriber does not use up the memory of all connections.
     let is_behind = mailbox.bytes.len() > server.limits.output / 2;
+    let has_backlog = !mailbox.bytes.is_empty();
     write(&mut mailbox.bytes);
-    if is_behind || !server.account_replies(&mut mailbox.accounted_bytes, mailbox.bytes.len()) {
+    // A buffer that keeps growing reuses freed memory, so its spare capacity is resident too.
+    let held = if has_backlog {
+        mailbox.bytes.capacity()
+    } else {
+        mailbox.bytes.len()
+    };
+    if is_behind || !server.account_replies(&mut mailbox.accounted_bytes, held) {
         server.metrics.overflowed.inc();
         (mailbox.is_closed, mailbox.bytes) = (true, Vec::new());
     }
