@@ -110,7 +110,8 @@ fn every_type_survives_json_and_avro() {
 fn json_values_are_converted_or_refused() {
     for (data_type, record, expected) in [
         (T::Int, r#" {"x":[{}], "\u0061": " 7"} "#, r#"{"a":7}"#),
-        (T::Int, r#"{"a":-2.7}"#, ":-2}"),
+        (T::Int, r#"{"a":-2.0}"#, ":-2}"),
+        (T::Int, r#"{"a":-2.7}"#, "a is not a valid INT"),
         (T::Int, "{}", ":null}"),
         (T::Int, "\u{feff}{\"a\":1}", ":1}"),
         (
