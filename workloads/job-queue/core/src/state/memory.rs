@@ -7,8 +7,8 @@ use super::State;
 use super::graph::Size;
 use crate::error::{Error, Result, require};
 
-/// A job with its index entries, and the copies of its row without the spec.
-const JOB_BYTES: usize = 4 << 10;
+/// A job with its index entries, and the copies of its row without the spec, and its item in a reply.
+const JOB_BYTES: usize = 5 << 10;
 /// A spec is in the state, the proposed parts, the applied batch, the store's write batch, and the
 /// memtable both as a part and as a row.
 const SPEC_COPIES: usize = 6;

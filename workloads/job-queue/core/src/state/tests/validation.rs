@@ -240,7 +240,7 @@ fn the_unfinished_jobs_of_all_tenants_must_fit_the_leaders_memory() {
     let error = fixture.workflow(None, tasks(13)).unwrap_err();
     assert!(error.to_string().contains("requests.memory"), "{error}");
     assert_eq!(invalid_field(Err::<(), _>(error)).as_deref(), Some("tasks"));
-    let workflow = fixture.workflow(None, tasks(8)).unwrap();
+    let workflow = fixture.workflow(None, tasks(7)).unwrap();
     let large = || submission(json!({ "env": { "A": "a".repeat(3000) } }));
     let refusal = fixture.call_as(&tenant("b"), large());
     assert!(
