@@ -2,6 +2,7 @@
 
 import collections
 import contextlib
+import enum
 import threading
 import time
 from collections.abc import Callable, Iterable
@@ -10,7 +11,7 @@ from dataclasses import dataclass, field
 from typing import ClassVar
 
 from protocols.base import Connection, Disconnected, Refused, Request, TimedOut
-from target import Target, wait
+from target import MIB, Target, wait
 
 # A request, or a function of the client's number that makes one.
 Requests = Request | Callable[[int], Request]
@@ -20,8 +21,12 @@ Steps = Callable[[], Iterable[Request | Callable[[Target], object]]]
 # How long the full loads stall, which is longer than any wait for memory.
 FULL_STALL_SECONDS = 7
 # The number of clients in a small load that cannot fill the budget.
-FEW_CLIENTS = 24
+FEW_CLIENTS = 9
+# The clients of a small load beyond those that fill the budget. Of its uploads, only so many are completed.
+EXTRA_CLIENTS = 4
 SMALL_ROUNDS = 3
+# Guards against hangs.
+STALL_DEADLINE_SECONDS = 60
 
 
 @dataclass
@@ -83,15 +88,16 @@ class Run:
             self.slowest_small_seconds = max(self.slowest_small_seconds, time.monotonic() - started)
             self.small_rounds += 1
 
-    def stall(self, use: str, fills: bool) -> None:
-        """Returns once the load has reached the budget, and small requests have succeeded since."""
-        if fills:
-            # Large reservations get three quarters of a pool, and the last one may not fit.
-            half = self.target.budget()["limit_bytes"][use] // 2
-            wait(f"the load holds half of the {use} budget", lambda: self.used[use] >= half or self.failures, 20)
+    def stall(self, use: str, held: int) -> None:
+        """Returns once the load has held so many bytes, and small requests have succeeded since."""
+        wait(
+            f"the load holds {held / MIB:.1f} MiB of the {use} budget",
+            lambda: self.used[use] >= held or self.failures,
+            STALL_DEADLINE_SECONDS,
+        )
         rounds = self.small_rounds + SMALL_ROUNDS
-        time.sleep(FULL_STALL_SECONDS if self.is_full else 0.2)
-        wait("small requests succeed", lambda: self.small_rounds >= rounds or self.failures, 20)
+        time.sleep(FULL_STALL_SECONDS if self.is_full else 0)
+        wait("small requests succeed", lambda: self.small_rounds >= rounds or self.failures, STALL_DEADLINE_SECONDS)
 
 
 @dataclass
@@ -113,16 +119,25 @@ class Crowd(Load):
     full_clients: int = 300
     # Why the load cannot fill the budget, if it cannot.
     stays_small: str = field(default="", kw_only=True)
+    # The listener's own limit in bytes, if that is below the pool's.
+    listener_limit: int = field(default=0, kw_only=True)
     use: ClassVar[str]
 
     def request_of(self, client: int) -> Request:
         return self.request if isinstance(self.request, Request) else self.request(client)
 
+    def limit(self, run: Run) -> int:
+        return self.listener_limit or run.target.budget()["limit_bytes"][self.use]
+
+    def stall(self, run: Run) -> None:
+        # Large reservations get three quarters of a pool, and the last one may not fit.
+        run.stall(self.use, 0 if self.stays_small else self.limit(run) // 2)
+
     def count(self, run: Run) -> int:
-        """A small load asks for one and a half times the budget."""
+        """A small load asks for just enough to pass the allowed peak, if the member did not stop it."""
         if run.is_full:
             return self.full_clients
-        return FEW_CLIENTS if self.stays_small else max(6, run.target.budget()["limit_bytes"][self.use] * 3 // 2 // self.size)
+        return FEW_CLIENTS if self.stays_small else self.limit(run) // self.size + EXTRA_CLIENTS
 
     def connect_all(self, run: Run) -> list[Connection]:
         def connect(client: int) -> Connection | None:
@@ -135,38 +150,49 @@ class Crowd(Load):
             return [it for it in pool.map(connect, range(self.count(run))) if it]
 
 
+class Uploader(enum.Enum):
+    LEAVES = "stalls within its request, and then closes the connection"
+    RESUMES = "stalls within its request, and then completes it"
+    STEADY = "never stalls"
+
+
 @dataclass
 class Uploads(Crowd):
-    """Two thirds of the clients stall in the middle of a request, and half of those then leave. All others retry until they are served."""
+    """Clients send large requests at once. Those that do not leave retry until they are served."""
 
     use = "request"
 
     def run(self, run: Run) -> None:
         connections = self.connect_all(run)
         resumed = threading.Event()
+        if run.is_full:
+            roles = [list(Uploader)[it % 3] for it in range(len(connections))]
+        else:
+            roles = [Uploader.LEAVES] * (len(connections) - EXTRA_CLIENTS) + [Uploader.RESUMES, Uploader.STEADY] * (EXTRA_CLIENTS // 2)
         with ThreadPoolExecutor(len(connections)) as pool:
             try:
                 for client, connection in enumerate(connections):
-                    pool.submit(self.upload, run, client, connection, resumed)
-                run.stall(self.use, not self.stays_small)
+                    pool.submit(self.upload, run, self.request_of(client), roles[client], connection, resumed)
+                self.stall(run)
             finally:
                 resumed.set()
-                for connection in connections[::3]:
-                    connection.interrupt()
+                for connection, role in zip(connections, roles, strict=True):
+                    if role is Uploader.LEAVES:
+                        connection.interrupt()
         assert run.outcomes["served"], "no upload was served"
 
-    def upload(self, run: Run, client: int, first: Connection, resumed: threading.Event) -> None:
-        request = self.request_of(client)
-        leaves, stalls = client % 3 == 0, client % 3 < 2
+    def upload(self, run: Run, request: Request, role: Uploader, first: Connection, resumed: threading.Event) -> None:
+        leaves = role is Uploader.LEAVES
+        stalls = role is not Uploader.STEADY
         try:
             with first:
                 data = memoryview(first.begin(request))
-                first.write(data[: len(data) // 2])
+                first.write(data[: len(data) * 3 // 4])
                 if stalls:
                     resumed.wait()
                 if leaves:
                     return
-                first.write(data[len(data) // 2 :])
+                first.write(data[len(data) * 3 // 4 :])
                 first.receive()
         except (Refused, Disconnected) as error:
             if leaves:
@@ -215,7 +241,7 @@ class SlowReaders(Crowd):
                     connection.receive()
                 for request in self.publish(len(connections)):
                     run.target.call(run.listener.port, request)
-            run.stall(self.use, not self.stays_small)
+            self.stall(run)
             # The first clients have got memory, and the last ones have waited or were refused.
             for connection in connections[1:-2]:
                 connection.close()

@@ -21,8 +21,8 @@ def listeners(is_full: bool) -> list[Listener]:
         Largest("a value of 8 MiB", 8 * MIB, lambda: [Resp(["SET", "largest", largest]), Resp(["GET", "largest"])]),
     ]
     http = [
-        SlowReaders("gets", 4 * MB, Http("GET /cache/large")),
-        Uploads("puts", MB, Http("PUT /cache/upload", blob(MB))),
+        SlowReaders("gets", 4 * MB, Http("GET /cache/large"), listener_limit=16 * MIB),
+        Uploads("puts", MB, Http("PUT /cache/upload", blob(MB)), listener_limit=16 * MIB),
         Largest("a value of 8 MiB", 8 * MIB, lambda: [Http("PUT /cache/largest", largest), Http("GET /cache/largest")]),
     ]
     return [
