@@ -7,6 +7,9 @@ use crate::log::MAX_DECOMPRESSED_BYTES;
 use crate::planted::planted;
 use crate::{Millis, Offset};
 
+/// Limit on a decompressed record of a compacted topic. Compaction holds it in several copies.
+const MAX_COMPACTED_RECORD_BYTES: usize = 16 << 20;
+
 impl Partition {
     /// Appends a producer's batch and returns its base offset and end offset. A duplicate from an idempotent producer returns the
     /// original offsets. With `acks=all`, nothing is appended while the ISR is below its minimum.
@@ -38,8 +41,14 @@ impl Partition {
         if records.len() > self.max_message_bytes {
             return Err(ErrorCode::MESSAGE_TOO_LARGE);
         }
-        if self.compaction.is_some() && !keyless(&batch).is_empty() {
-            return Err(ErrorCode::INVALID_RECORD);
+        if self.compaction.is_some() {
+            let (keyless, largest) = inspect_records(&batch);
+            if !keyless.is_empty() {
+                return Err(ErrorCode::INVALID_RECORD);
+            }
+            if largest > self.max_message_bytes.max(MAX_COMPACTED_RECORD_BYTES) {
+                return Err(ErrorCode::MESSAGE_TOO_LARGE);
+            }
         }
         if until == Acks::All && !has_enough {
             return Err(ErrorCode::NOT_ENOUGH_REPLICAS);
@@ -72,7 +81,7 @@ impl Partition {
     pub fn invalid_records(&self, records: &[u8]) -> Vec<i32> {
         let batch = Batch::parse(records).ok();
         let batch = batch.filter(|_| self.compaction.is_some());
-        batch.map_or_else(Vec::new, |batch| keyless(&batch))
+        batch.map_or_else(Vec::new, |batch| inspect_records(&batch).0)
     }
 
     /// The log append time, if the topic uses `LogAppendTime`.
@@ -94,14 +103,16 @@ fn fill_max_timestamp(batch: &Batch<'_>, now: Millis) -> Option<Vec<u8>> {
     Some(batch.with_max_timestamp(if newest < 0 { now } else { newest }))
 }
 
-/// The indexes of the records without a key.
-fn keyless(batch: &Batch<'_>) -> Vec<i32> {
+/// The indexes of the records without a key, and the size of the largest record.
+fn inspect_records(batch: &Batch<'_>) -> (Vec<i32>, usize) {
+    let mut largest = 0;
     let (mut keyless, mut record_index) = (Vec::new(), 0);
-    batch.for_each_record(MAX_DECOMPRESSED_BYTES, |record, _| {
+    batch.for_each_record(MAX_DECOMPRESSED_BYTES, |record, encoded| {
+        largest = largest.max(encoded.len());
         if record.key.is_none() {
             keyless.push(record_index);
         }
         record_index += 1;
     });
-    keyless
+    (keyless, largest)
 }
