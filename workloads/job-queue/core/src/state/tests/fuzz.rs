@@ -24,7 +24,10 @@ fn fuzz_workflows() {
         request(yaml).is_some_and(|request| {
             let mut fixture = Fixture::with(json!({}));
             let response = fixture.state.handle(&tenant("a"), request);
-            fixture.wait(60_000);
+            // A step loads a second copy of the state, which would count against the limits.
+            if yaml.len() < 50_000 {
+                fixture.wait(60_000);
+            }
             accepted(response).is_some()
         })
     });
