@@ -20,6 +20,8 @@ Steps = Callable[[], Iterable[Request | Callable[[Target], object]]]
 
 # How long the full loads stall, which is longer than any wait for memory.
 FULL_STALL_SECONDS = 7
+# A slow network delays a steady client of a full load this long, which no member may take for a stall.
+STEADY_PAUSE_SECONDS = 1
 # The number of clients in a small load that cannot fill the budget.
 FEW_CLIENTS = 9
 # The clients of a small load beyond those that fill the budget. Of its uploads, only so many are completed.
@@ -139,15 +141,21 @@ class Crowd(Load):
             return self.full_clients
         return FEW_CLIENTS if self.stays_small else self.limit(run) // self.size + EXTRA_CLIENTS
 
-    def connect_all(self, run: Run) -> list[Connection]:
-        def connect(client: int) -> Connection | None:
-            with contextlib.suppress(Refused):
-                return run.connect(self.request_of(client))
-            run.outcomes["not connected"] += 1
-            return None
+    def connect_all(self, run: Run, start: Callable[[int, Connection], object]) -> dict[int, Connection]:
+        """Calls `start` as soon as a client has connected, because a member closes a connection that stays silent."""
+        connections = {}
+
+        def connect(client: int) -> None:
+            try:
+                connections[client] = run.connect(self.request_of(client))
+            except Refused:
+                run.outcomes["not connected"] += 1
+                return
+            start(client, connections[client])
 
         with ThreadPoolExecutor(4) as pool:
-            return [it for it in pool.map(connect, range(self.count(run))) if it]
+            list(pool.map(connect, range(self.count(run))))
+        return connections
 
 
 class Uploader(enum.Enum):
@@ -163,21 +171,25 @@ class Uploads(Crowd):
     use = "request"
 
     def run(self, run: Run) -> None:
-        connections = self.connect_all(run)
-        resumed = threading.Event()
+        count = self.count(run)
         if run.is_full:
-            roles = [list(Uploader)[it % 3] for it in range(len(connections))]
+            roles = [list(Uploader)[it % 3] for it in range(count)]
         else:
-            roles = [Uploader.LEAVES] * (len(connections) - EXTRA_CLIENTS) + [Uploader.RESUMES, Uploader.STEADY] * (EXTRA_CLIENTS // 2)
-        with ThreadPoolExecutor(len(connections)) as pool:
+            roles = [Uploader.LEAVES] * (count - EXTRA_CLIENTS) + [Uploader.RESUMES, Uploader.STEADY] * (EXTRA_CLIENTS // 2)
+        resumed = threading.Event()
+        connections: dict[int, Connection] = {}
+        with ThreadPoolExecutor(count) as pool:
+
+            def start(client: int, connection: Connection) -> None:
+                pool.submit(self.upload, run, self.request_of(client), roles[client], connection, resumed)
+
             try:
-                for client, connection in enumerate(connections):
-                    pool.submit(self.upload, run, self.request_of(client), roles[client], connection, resumed)
+                connections = self.connect_all(run, start)
                 self.stall(run)
             finally:
                 resumed.set()
-                for connection, role in zip(connections, roles, strict=True):
-                    if role is Uploader.LEAVES:
+                for client, connection in connections.items():
+                    if roles[client] is Uploader.LEAVES:
                         connection.interrupt()
         assert run.outcomes["served"], "no upload was served"
 
@@ -190,6 +202,8 @@ class Uploads(Crowd):
                 first.write(data[: len(data) * 3 // 4])
                 if stalls:
                     resumed.wait()
+                elif run.is_full:
+                    time.sleep(STEADY_PAUSE_SECONDS)
                 if leaves:
                     return
                 first.write(data[len(data) * 3 // 4 :])
@@ -205,9 +219,7 @@ class Uploads(Crowd):
             resumed.wait()
             self.retry(run, request)
         except Exception as error:  # noqa: BLE001
-            # The timeout of a request that is never finished need not be retryable.
-            if not stalls or "408" not in str(error):
-                run.fail("an upload", error)
+            run.fail("an upload", error)
         else:
             run.outcomes["served"] += 1
 
@@ -231,11 +243,10 @@ class SlowReaders(Crowd):
         if not self.publish and not self.stays_small:
             reply = run.target.call(run.listener.port, self.request_of(0))
             assert reply, "the reply is empty"
-        connections = self.connect_all(run)
+        connections = list(self.connect_all(run, lambda client, it: it.write(it.begin(self.request_of(client)))).values())
         with contextlib.ExitStack() as stack:
-            for client, connection in enumerate(connections):
+            for connection in connections:
                 stack.enter_context(connection)
-                connection.write(connection.begin(self.request_of(client)))
             if self.publish:
                 for connection in connections:
                     connection.receive()

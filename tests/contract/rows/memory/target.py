@@ -1,5 +1,6 @@
 """The resource under load: its ports and credentials, its budget's counts, and its members' memory."""
 
+import random
 import re
 import ssl
 import threading
@@ -13,7 +14,7 @@ from protocols.base import Connection, Disconnected, Refused, Request
 
 MIB = 1 << 20
 # Guards against hangs.
-DEADLINE_SECONDS = 120
+DEADLINE_SECONDS = 240
 SERIES = re.compile(r'^quorate_client_memory_(\w+)\{.*?use="(\w+)".*\} (\S+)$', re.MULTILINE)
 
 
@@ -43,6 +44,7 @@ class Target:
     def call(self, port: str, request: Request) -> bytes:
         """Sends a request on a new connection until it is not refused, and returns the reply."""
         deadline = time.monotonic() + DEADLINE_SECONDS
+        backoff = 0.1
         while True:
             try:
                 with self.connect(port, request) as connection:
@@ -50,7 +52,8 @@ class Target:
             except Refused:
                 if time.monotonic() > deadline:
                     raise
-                time.sleep(0.2)
+                time.sleep(random.uniform(backoff, 2 * backoff))
+                backoff = min(2 * backoff, 2)
 
     def budget(self) -> dict[str, dict[str, int]]:
         """Such as `budget()["peak_bytes"]["reply"]`."""

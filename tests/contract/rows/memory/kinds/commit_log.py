@@ -39,7 +39,7 @@ def listeners(is_full: bool) -> list[Listener]:
         SlowReaders("polls", MIB, lambda client: Http(f"POST /groups/group-{client}/poll", {"topics": ["large"], "waitMs": 10_000}), 200),
         Uploads("records", MB, post("large", MB), 400),
         Largest("compressed batches", expanded * MB, lambda: [Http("GET /topics/compressed/records")]),
-        Largest("a request of 1 MiB", MIB, lambda: [post("large", 0, 80_000)]),
+        Largest("50,000 records", MIB, lambda: [post("large", 7, 50_000)]),
     ]
     return [
         Listener("client", "Kafka", [produce("entries", [batch([(b"probe", blob(4000))])]), fetch("entries", 1, 1024)], kafka),

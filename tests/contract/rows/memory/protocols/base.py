@@ -20,7 +20,7 @@ class Refused(Exception):
 
 
 class TimedOut(Refused):
-    """The member has given up waiting for the outcome. The loads' requests are safe to repeat."""
+    """The member has given up waiting for the request or its outcome. The loads' requests are safe to repeat."""
 
 
 class Rejected(Exception):

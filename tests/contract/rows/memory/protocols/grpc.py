@@ -4,7 +4,7 @@ import struct
 import urllib.parse
 
 from protocols import hpack
-from protocols.base import Connection, Disconnected, Refused, Rejected, Request
+from protocols.base import Connection, Disconnected, Refused, Rejected, Request, TimedOut
 from protocols.protobuf import field
 
 DATA, HEADERS, RST_STREAM, SETTINGS, PING, WINDOW_UPDATE = 0, 1, 3, 4, 6, 8
@@ -13,7 +13,7 @@ HEADER_TABLE_SIZE, INITIAL_WINDOW_SIZE = 1, 4
 DEFAULT_WINDOW = 65535
 MAX_FRAME_BYTES = 16384
 REFUSED_STREAM = 7
-RESOURCE_EXHAUSTED, UNAVAILABLE = "8", "14"
+DEADLINE_EXCEEDED, RESOURCE_EXHAUSTED, UNAVAILABLE = "4", "8", "14"
 
 
 class GrpcConnection(Connection):
@@ -92,6 +92,8 @@ class GrpcConnection(Connection):
         status = self.trailers.get("grpc-status")
         if status != "0":
             message = urllib.parse.unquote(self.trailers.get("grpc-message", str(self.trailers)))
+            if status == DEADLINE_EXCEEDED or "request timed out" in message:
+                raise TimedOut(message)
             raise (Refused if status in (RESOURCE_EXHAUSTED, UNAVAILABLE) else Rejected)(f"status {status}: {message}")
         return bytes(self.reply)
 

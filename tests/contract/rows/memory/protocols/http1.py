@@ -30,7 +30,7 @@ class HttpConnection(Connection):
         status = int(self.read_line().split()[1])
         headers = dict(line.lower().split(b": ", 1) for line in iter(self.read_line, b""))
         body = self.read_chunks() if b"transfer-encoding" in headers else self.read(int(headers.get(b"content-length", 0)))
-        if status == 504:
+        if status in (408, 504):
             raise TimedOut(body[:300].decode())
         if status >= 300:
             raise (Refused if self.is_retryable(status, body) else Rejected)(f"{status} {body[:300].decode()}")

@@ -1,6 +1,6 @@
 """RESP2."""
 
-from protocols.base import Connection, Refused, Rejected, Request
+from protocols.base import Connection, Refused, Rejected, Request, TimedOut
 
 
 class RespConnection(Connection):
@@ -16,6 +16,8 @@ class RespConnection(Connection):
 
     def read_value(self) -> bytes:
         line = self.read_line()
+        if line.startswith(b"-TIMEOUT"):
+            raise TimedOut(line[:300].decode())
         if line.startswith(b"-"):
             is_retryable = line.startswith((b"-TRYAGAIN", b"-ERR max number of clients"))
             raise (Refused if is_retryable else Rejected)(line[:300].decode())
