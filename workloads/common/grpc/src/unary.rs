@@ -17,11 +17,12 @@ use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
 use prost::Message;
 use quorate_server_base::http::admission::{Admission, Admitted, ConnectionUsage};
-use tokio::time::timeout;
+use quorate_server_base::http::body::deadline;
+use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 use tonic::metadata::GRPC_CONTENT_TYPE;
 
-/// How long a client has to send a request body.
+/// How long a client may pause within a request body.
 pub const BODY_TIMEOUT: Duration = Duration::from_secs(5);
 /// The length of gRPC's message prefix: a compression flag and a 4-byte length.
 pub const PREFIX: usize = 5;
@@ -138,17 +139,17 @@ impl Unary {
     }
 }
 
-/// Reads until `buffer` has at least `length` bytes, within [`BODY_TIMEOUT`].
+/// Reads until `buffer` has at least `length` bytes, each frame by its [`deadline`].
 async fn fill(body: &mut Body, buffer: &mut BytesMut, length: usize) -> Result<(), Status> {
-    let read = async {
-        while buffer.len() < length {
-            if !read_frame(body, buffer).await {
-                return Err(Status::internal("the request ends before its message"));
-            }
+    let started = Instant::now();
+    while buffer.len() < length {
+        let due = deadline(started, buffer.len(), BODY_TIMEOUT);
+        let read = timeout_at(due, read_frame(body, buffer)).await;
+        if !read.map_err(|_| too_slow())? {
+            return Err(Status::internal("the request ends before its message"));
         }
-        Ok(())
-    };
-    timeout(BODY_TIMEOUT, read).await.map_err(|_| too_slow())?
+    }
+    Ok(())
 }
 
 /// Appends the body's next frame. False at its end.

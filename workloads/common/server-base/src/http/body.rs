@@ -12,29 +12,39 @@ use http_body::Body as _;
 use serde::Deserializer;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Deserialize, DeserializeOwned, MapAccess, Visitor};
+use tokio::time::{Instant, timeout_at};
 
 use super::problem::{ApiError, bad_request, slow_body, too_large};
 
 /// The field that stands for the whole body.
 const BODY: &str = "body";
 
-/// Reads a body of at most `limit` bytes within `timeout`.
+/// The slowest upload that is read to its end. An HTTP/2 stream reaches it with a round trip of half a second.
+const MIN_BYTES_PER_SECOND: f64 = 128.0 * 1024.0;
+
+/// When the next part of a body is due. A client may pause for `timeout`, and lag that far behind the minimum rate.
+pub fn deadline(started: Instant, received_bytes: usize, timeout: Duration) -> Instant {
+    let earned = Duration::from_secs_f64(received_bytes as f64 / MIN_BYTES_PER_SECOND);
+    Instant::now().min(started + earned) + timeout
+}
+
+/// Reads a body of at most `limit` bytes, each part by its [`deadline`].
 pub async fn read(
     body: Body,
     timeout: Duration,
     limit: usize,
     limit_name: &str,
 ) -> Result<Bytes, ApiError> {
-    let read = tokio::time::timeout(timeout, read_whole(body, limit, limit_name)).await;
-    read.map_err(|_| slow_body())?
-}
-
-/// Copies each frame into one buffer. Joining the frames at the end would take twice the reserved memory.
-async fn read_whole(body: Body, limit: usize, limit_name: &str) -> Result<Bytes, ApiError> {
+    let started = Instant::now();
+    // Joining the frames at the end would take twice the reserved memory.
     let length = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
     let mut bytes = Vec::with_capacity(length.min(limit));
     let mut frames = body.into_data_stream();
-    while let Some(frame) = frames.next().await {
+    loop {
+        let next = timeout_at(deadline(started, bytes.len(), timeout), frames.next());
+        let Some(frame) = next.await.map_err(|_| slow_body())? else {
+            return Ok(bytes.into_boxed_slice().into());
+        };
         let frame = frame
             .map_err(|error| bad_request(BODY, format!("The body cannot be read: {error}.")))?;
         if bytes.len() + frame.len() > limit {
@@ -42,7 +52,6 @@ async fn read_whole(body: Body, limit: usize, limit_name: &str) -> Result<Bytes,
         }
         bytes.extend_from_slice(&frame);
     }
-    Ok(bytes.into_boxed_slice().into())
 }
 
 /// Reads a JSON object from a request. It requires `application/json`, which a web page cannot send cross-origin without a
@@ -173,6 +182,15 @@ mod tests {
         for (text, expected) in table {
             assert_eq!(field::<Outer>(text).as_deref(), Some(expected), "{text}");
         }
+    }
+
+    #[test]
+    fn a_steady_upload_earns_time_and_a_trickle_does_not() {
+        let timeout = Duration::from_secs(5);
+        let started = Instant::now() - Duration::from_secs(8);
+        let is_late = |bytes| deadline(started, bytes, timeout) < Instant::now();
+        assert!(is_late(100) && !is_late(1 << 20));
+        assert!(deadline(started, 1 << 30, timeout) <= Instant::now() + timeout);
     }
 
     #[test]
