@@ -154,6 +154,10 @@ impl StatefulKind for CommitLogs {
                 ("QUORATE_ADVERTISED_HOST", valid.advertised_host.clone()),
                 // A variable, because earlier releases reject unknown keys in the shared file.
                 ("QUORATE_ALLOWED_HOSTS", valid.allowed_hosts.join(",")),
+                // By default, malloc keeps freed blocks of up to 32 MiB in each thread's arena.
+                // Batches of the usual size stay below these thresholds, and cause no page faults.
+                ("MALLOC_MMAP_THRESHOLD_", (4 << 20).to_string()),
+                ("MALLOC_TRIM_THRESHOLD_", (8 << 20).to_string()),
             ],
             secrets: config::secrets(valid),
             config: config::lines(valid),

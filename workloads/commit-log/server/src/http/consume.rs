@@ -82,6 +82,9 @@ pub struct Polled {
     records: Vec<ConsumedRecord>,
     /// Opaque. Send it within 45 s.
     cursor: Base64,
+    /// Held until the records are encoded.
+    #[serde(skip)]
+    _memory: Reservation,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -142,7 +145,7 @@ pub async fn poll(
         Instant::now() + Duration::from_millis(body.wait_ms),
         Duration::ZERO,
     );
-    let records = loop {
+    let page = loop {
         let round = async {
             read(
                 &Consumer::connect(&api, &access, &group).await?,
@@ -155,14 +158,14 @@ pub async fn poll(
         let (result, now) = (round.await, Instant::now());
         match result {
             // Positions that moved without a record, as after a reset, are committed by another round.
-            Ok(records)
-                if records.is_empty()
+            Ok(page)
+                if page.records.is_empty()
                     && !cursor.positions.is_empty()
                     && now < until + RETRY_TIMEOUT => {}
-            Ok(records) if records.is_empty() && now < until => {
+            Ok(page) if page.records.is_empty() && now < until => {
                 wait = ROUND_INTERVAL.min(until - now)
             }
-            Ok(records) => break records,
+            Ok(page) => break page,
             Err(error) => {
                 if let Err(error) = back_off(error, until).await {
                     // The client has no cursor for this member, which would hold its partitions.
@@ -179,7 +182,8 @@ pub async fn poll(
     let mut writer = Writer::default();
     cursor.write(&mut writer, CURSOR_FORMAT);
     Ok(Json(Polled {
-        records,
+        records: page.records,
+        _memory: page.memory,
         cursor: Base64(writer.content().into()),
     }))
 }
@@ -298,7 +302,7 @@ async fn read(
     body: &PollBody,
     cursor: &mut Cursor,
     wait: Duration,
-) -> Result<Vec<ConsumedRecord>, ErrorCode> {
+) -> Result<Page, ErrorCode> {
     consumer.commit(cursor).await?;
     // The first heartbeat may revoke partitions, and the second then releases them.
     consumer.heartbeat(cursor, &body.topics).await?;
@@ -307,7 +311,7 @@ async fn read(
         .await?;
     let Some(wait) = wait.checked_div(leaders.len() as u32) else {
         sleep(wait).await;
-        return Ok(Vec::new());
+        return Ok(Page::default());
     };
     let mut page = Page {
         limit: body.limit.unwrap_or(DEFAULT_LIMIT),
@@ -332,8 +336,8 @@ async fn read(
     if page.positions.is_empty() {
         check(page.error)?;
     }
-    cursor.positions = page.positions;
-    Ok(page.records)
+    cursor.positions = std::mem::take(&mut page.positions);
+    Ok(page)
 }
 
 /// The records of one response.
@@ -343,7 +347,7 @@ struct Page {
     reset: OffsetReset,
     records: Vec<ConsumedRecord>,
     bytes: usize,
-    /// Counts the records while the poll fetches from further leaders.
+    /// Counts the records until they are encoded.
     memory: Reservation,
     /// The positions that have moved.
     positions: Vec<Position>,
@@ -378,8 +382,13 @@ impl Page {
             for (position, partition) in fetched {
                 self.add(position, partition);
             }
-            self.memory = memory.charge(Use::Reply, self.bytes + size_of_val(&self.records[..]));
-            drop(decoding);
+            // A full page waits for nothing more. It keeps its reservation, so that large records
+            // are not encoded all at once.
+            self.memory = if self.is_full() {
+                decoding
+            } else {
+                memory.charge(Use::Reply, self.bytes + size_of_val(&self.records[..]))
+            };
             self
         });
         decoded.await.map_err(|_| ErrorCode::REQUEST_TIMED_OUT)
