@@ -5,15 +5,19 @@ use serde_json::{Value as Json, json};
 
 use super::job::Job;
 use crate::Rejection;
-use crate::formats::Schemas;
 use crate::formats::debezium::EventDecoder;
+use crate::formats::{Resolved, SchemaRequest, SchemaResponse, Schemas};
 
 fn job() -> Job {
-    Job::of_script(
+    job_with("debezium-json")
+}
+
+fn job_with(format: &str) -> Job {
+    Job::of_script(&format!(
         "CREATE TABLE t (pos INT PRIMARY KEY NOT ENFORCED, price INT)
-           WITH ('connector' = 'kafka', 'topic' = 't', 'format' = 'debezium-json');
-         SELECT * FROM t",
-    )
+           WITH ('connector' = 'kafka', 'topic' = 't', 'format' = '{format}');
+         SELECT * FROM t"
+    ))
 }
 
 fn send(job: &mut Job, event: &Json) {
@@ -88,6 +92,47 @@ fn any_renumbering_with_repeats_ends_in_the_databases_rows() {
         assert_eq!(job.result(), Vec::from_iter(expected), "seed {seed}");
         assert_eq!(job.rejected, []);
     }
+}
+
+#[test]
+fn avro_events_keep_a_renumbered_row_too() {
+    let record = |name: &str, fields: &[&str], of: &str| {
+        let fields = Json::from_iter(fields.iter().map(|it| json!({ "name": it, "type": of })));
+        json!({ "type": "record", "name": name, "fields": fields })
+    };
+    let schema = json!({ "type": "record", "name": "Envelope", "fields": [
+        { "name": "before", "type": ["null", record("Value", &["pos", "price"], "int")] },
+        { "name": "after", "type": ["null", "Value"] },
+        { "name": "source", "type": record("Source", &["lsn", "ts_ms", "txId"], "long") },
+        { "name": "op", "type": "string" },
+    ] });
+    let request = SchemaRequest::Fetch {
+        registry: "r".into(),
+        id: 7,
+    };
+    let result = Ok(Resolved::Schema(schema.to_string(), Default::default()));
+    let mut schemas = Schemas::default();
+    schemas.insert(SchemaResponse { request, result }).unwrap();
+    let mut job = job_with("debezium-avro-confluent");
+    let mut decoder = EventDecoder::new(job.plan().kafka_tables()[0], Some("r")).unwrap();
+    decoder.enable_log_positions();
+    // The union branches with the row, the position, and the length of `op`.
+    for (numbers, op) in [
+        ([0, 1, 1, 10, 1, 1, 1, 1], b'c'),
+        ([0, 1, 2, 20, 2, 1, 1, 1], b'c'),
+        ([1, 1, 10, 0, 3, 2, 2, 1], b'd'),
+        ([0, 1, 2, 10, 3, 2, 2, 1], b'c'),
+        ([1, 2, 20, 0, 4, 2, 2, 1], b'd'),
+        ([0, 1, 3, 20, 4, 2, 2, 1], b'c'),
+    ] {
+        let zigzag = numbers.map(|number: u8| 2 * number);
+        let event = [&[0, 0, 0, 0, 7][..], &zigzag, &[op]].concat();
+        let mut changes = Vec::new();
+        let decoded = decoder.decode(&event, vec![Value::Null; 2], &schemas, &mut changes);
+        assert_eq!(decoded, Ok(None));
+        changes.into_iter().for_each(|it| job.send_change(it));
+    }
+    assert_eq!(job.result(), ["2,10", "3,20"]);
 }
 
 #[test]
