@@ -192,6 +192,14 @@ impl Backlog {
         let parts: Vec<&[u8]> = std::iter::once(&first[..]).chain(later).collect();
         Some(parts.concat().into())
     }
+
+    /// The bytes from an offset to the end of its block; 0 if there is none.
+    pub fn rest_of_block(&self, offset: u64) -> usize {
+        self.find(offset).map_or(0, |index| {
+            let (start, block) = &self.blocks[index];
+            block.len().saturating_sub((offset - start) as usize)
+        })
+    }
 }
 
 #[cfg(test)]

@@ -13,6 +13,8 @@ use crate::cluster::settings::Settings;
 
 /// The feature level from which nodes know `Resend`, `Remaining` and `ResumeSnapshot`.
 pub(super) const RESEND_LEVEL: u32 = 5;
+/// The factor by which the timeout grows with each stream that is silent after its first message.
+const BACKOFF_FACTOR: u32 = 4;
 
 /// What the receiver has to send besides the acknowledgements of new messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,6 +39,8 @@ pub(super) struct Receiver {
     /// The sequence number and the time of the latest `Resend`.
     last_resend: Option<(u64, Duration)>,
     last_ack: Duration,
+    /// How many streams in a row have timed out after their first message.
+    backoffs: u32,
 }
 
 impl Receiver {
@@ -94,11 +98,21 @@ impl Receiver {
         let retry_interval = settings.replication_timeout;
         let timeout = if is_copying {
             settings.resync_timeout
+        } else if self.next == 1 {
+            // The second message may be too large to arrive in time, and every new stream would start it again.
+            let factor = BACKOFF_FACTOR.saturating_pow(self.backoffs);
+            (retry_interval.saturating_mul(factor)).min(settings.resync_timeout.max(retry_interval))
         } else {
             retry_interval
         };
         if self.last_heard.is_none_or(|at| now >= at + timeout) {
+            let backoffs = match self.next {
+                0 => self.backoffs,
+                1 => self.backoffs.saturating_add(1),
+                _ => 0,
+            };
             self.stop();
+            self.backoffs = backoffs;
             self.last_heard = Some(now);
             return Some(Request::Restart);
         }
@@ -111,5 +125,30 @@ impl Receiver {
             return Some(Request::Resend);
         }
         (is_copying && now >= self.last_ack + retry_interval).then_some(Request::RepeatAck)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_that_outlasts_the_timeout_gets_more_time_in_the_next_stream() {
+        let settings = Settings::default();
+        let (mut receiver, mut now) = (Receiver::default(), Duration::ZERO);
+        assert_eq!(receiver.poll(false, &settings, now), Some(Request::Restart));
+        let seconds_until_restart = |messages: u64| {
+            for sequence in 0..messages {
+                assert!(receiver.expects(sequence, false));
+                receiver.next += 1;
+            }
+            let started = now;
+            while receiver.poll(false, &settings, now).is_none() {
+                now += Duration::from_secs(1);
+            }
+            (now - started).as_secs()
+        };
+        let seconds = [1, 0, 1, 1, 1, 2, 1].map(seconds_until_restart);
+        assert_eq!(seconds, [1, 1, 4, 16, 60, 1, 1]);
     }
 }

@@ -222,6 +222,9 @@ impl ReplicaLink {
             return;
         }
         while self.has_room(context.send_window) || self.owes_chunk(context) {
+            if self.awaits_first_ack(context) {
+                return;
+            }
             let idle = context.now >= self.last_sent + context.heartbeat_interval;
             let payload = match self.next_payload(context, data, keeps_data) {
                 Some(payload) => payload,
@@ -232,6 +235,14 @@ impl ReplicaLink {
             };
             self.send(context, payload, out);
         }
+    }
+
+    /// Whether a large block waits until the replica has confirmed this stream. During a long script, a replica asks for a
+    /// new stream each second, and each of those would get a copy of the script's writes.
+    fn awaits_first_ack(&self, context: &SendContext<'_>) -> bool {
+        self.first_in_flight() == 0
+            && matches!(self.sync_state, SyncState::Online)
+            && context.history.backlog.rest_of_block(self.sent) > WINDOW_BYTES
     }
 
     /// The unacknowledged bytes.

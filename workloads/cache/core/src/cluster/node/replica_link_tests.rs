@@ -99,3 +99,18 @@ fn a_silent_replica_gets_heartbeats_until_it_disconnects() {
     stream.link.last_heard = None;
     assert_eq!(stream.send(1, 1), 0);
 }
+
+#[test]
+fn a_large_block_is_sent_only_on_a_stream_that_the_replica_has_confirmed() {
+    let mut stream = Stream::new(8 << 20);
+    assert_eq!(stream.send(1, 3 << 20), 1);
+    for stream_id in 2..5 {
+        let (id, position) = (stream.link.id.clone(), Some(Position::default()));
+        stream.link = ReplicaLink::new(id, stream_id, position, stream.now);
+        assert_eq!(stream.send(0, 0), 1);
+        assert_eq!(stream.link.in_flight_bytes(), 0);
+    }
+    stream.link.on_ack(1, stream.now);
+    assert_eq!(stream.send(0, 0), 1);
+    assert_eq!(stream.link.in_flight_bytes(), 3 << 20);
+}
