@@ -2,6 +2,7 @@
 //! blocked for long.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use ::http::Uri;
 use axum::extract::State;
@@ -15,6 +16,7 @@ use quorate_server_base::http::parameters::Parameters;
 use quorate_server_base::http::problem::{ApiError, HttpError, bad_request, busy, internal};
 use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
+use tokio::time::timeout;
 use utoipa::ToSchema;
 
 use super::auth::require;
@@ -34,6 +36,8 @@ const DEFAULT_LIMIT: usize = 10;
 const MAX_LIMIT: usize = 1000;
 /// Limit on the batch bytes read, unless one batch is larger, and on the record bytes returned.
 const MAX_BYTES: usize = 1 << 20;
+/// How long a read waits for its turn.
+const READ_QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
 /// A longer key or value is truncated.
 const MAX_SHOWN_BYTES: usize = 64 << 10;
 
@@ -343,7 +347,7 @@ pub async fn records(
         "No ACL allows Read on the topic.",
     )?;
     let query = Query::of(&uri)?;
-    let permit = api.read_permits.try_acquire();
+    let permit = timeout(READ_QUEUE_TIMEOUT, api.read_permits.acquire()).await;
     let _permit = permit.map_err(|_| busy("too many record reads are in progress"))?;
     let state = api.metadata().await?;
     let known = state.topics.get(&topic).ok_or_else(|| no_topic(&topic))?;
