@@ -370,14 +370,12 @@ fn an_operator_outside_leaves_the_admin_listener_to_certificates() {
         Object::NetworkPolicy(policy) => policy.spec.as_ref()?.ingress.clone(),
         _ => None,
     });
-    let rules = rules.unwrap();
-    assert_eq!(
-        rules
-            .iter()
-            .map(|rule| rule.from.is_some())
-            .collect::<Vec<_>>(),
-        [false, true, false]
-    );
+    let open = rules.unwrap().into_iter().filter(|it| it.from.is_none());
+    let ports = open.flat_map(|rule| rule.ports.unwrap());
+    let names = json!(Vec::from_iter(ports.map(|it| it.port)));
+    let names = names.as_array().unwrap();
+    assert!(names.contains(&json!("admin")) && names.contains(&json!("health")));
+    assert!(!names.contains(&json!("peer")), "{names:?}");
 }
 
 /// Merged last, by field and by the key of a list; the operator's own items stay.
