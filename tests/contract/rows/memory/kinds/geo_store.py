@@ -1,5 +1,7 @@
 """GeoStore's listeners."""
 
+import os
+
 from kinds.pub_sub import subscribers
 from loads import Largest, Listener, SlowReaders, Uploads
 from protocols.grpc import Grpc
@@ -24,8 +26,10 @@ def set_register(key: str, size: int) -> bytes:
 def listeners(is_full: bool) -> list[Listener]:
     value = blob(MB)
     transaction = Resp(["MULTI"], *(["SET", f"{{tag}}{it}", value] for it in range(8)), ["EXEC"])
+    # Each runtime thread can have one reply that it has yet to count.
+    overdraft = (os.cpu_count() or 1) * MB
     resp = [
-        SlowReaders("gets", MB, Resp(["GET", "large"]), setup=lambda: [Resp(["SET", "large", value])]),
+        SlowReaders("gets", MB, Resp(["GET", "large"]), setup=lambda: [Resp(["SET", "large", value])], overdraft=overdraft),
         subscribers(is_full),
         Uploads("sets", MB, Resp(["SET", "upload", value])),
         Largest("a transaction of 8 MiB", 8 * MIB, lambda: [transaction, Resp(["MGET", *(f"{{tag}}{it}" for it in range(8))])], 8 * MB),
