@@ -81,15 +81,11 @@ async fn the_deepest_document_can_be_read_back() {
 }
 
 #[test]
-fn a_request_with_too_many_values_is_refused() {
-    let values = format!("[{}1]", r#"{"N":"1"},"#.repeat(400_000));
-    assert!(
-        body::parse(values.as_bytes())
-            .unwrap_err()
-            .message
-            .contains("too many")
-    );
-    assert!(body::parse(&body::print(values)).unwrap().is_string());
+fn the_size_of_a_parsed_request_counts_its_values_but_not_those_in_a_string() {
+    let values = format!("[{}1]", r#"{"N":"1"},"#.repeat(1000));
+    assert!(body::parsed_bytes(values.as_bytes()) > 50 * values.len());
+    let string = body::print(values);
+    assert_eq!(body::parsed_bytes(&string), string.len());
 }
 
 #[tokio::test]
