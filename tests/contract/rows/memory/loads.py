@@ -40,6 +40,8 @@ class Listener:
     # The requests that must keep succeeding under every load.
     small: list[Request]
     loads: list[Load]
+    # Stores what several loads of the kind need.
+    setup: Steps = list
 
 
 class Run:
@@ -53,6 +55,7 @@ class Run:
         self.failures: collections.Counter[str] = collections.Counter()
         # The most that was seen in use, by the budget's uses.
         self.used: collections.Counter[str] = collections.Counter()
+        self.earlier_overloads = target.overloads()
         self.small_rounds = 0
         self.slowest_small_seconds = 0.0
         self.is_over = threading.Event()
@@ -91,12 +94,13 @@ class Run:
             self.small_rounds += 1
 
     def stall(self, use: str, held: int) -> None:
-        """Returns once the load has held so many bytes, and small requests have succeeded since."""
-        wait(
-            f"the load holds {held / MIB:.1f} MiB of the {use} budget",
-            lambda: self.used[use] >= held or self.failures,
-            STALL_DEADLINE_SECONDS,
-        )
+        """Returns once the load has held so many bytes or was refused, and small requests have succeeded since."""
+
+        def has_reached_budget() -> bool:
+            # A member that closes connections at its limit is seldom sampled there.
+            return self.used[use] >= held or bool(self.failures) or self.target.overloads() > self.earlier_overloads
+
+        wait(f"the load holds {held / MIB:.1f} MiB of the {use} budget", has_reached_budget, STALL_DEADLINE_SECONDS)
         rounds = self.small_rounds + SMALL_ROUNDS
         time.sleep(FULL_STALL_SECONDS if self.is_full else 0)
         wait("small requests succeed", lambda: self.small_rounds >= rounds or self.failures, STALL_DEADLINE_SECONDS)
@@ -259,8 +263,9 @@ class SlowReaders(Crowd):
             for connection in connections[1:-2]:
                 connection.close()
             if not self.publish:
-                for connection in [connections[0], *connections[-2:]]:
-                    self.resume(run, connection)
+                # They read at once, because one may wait for the memory of another.
+                with ThreadPoolExecutor() as pool:
+                    list(pool.map(lambda it: self.resume(run, it), [connections[0], *connections[-2:]]))
 
     def resume(self, run: Run, connection: Connection) -> None:
         try:

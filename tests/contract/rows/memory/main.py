@@ -67,6 +67,8 @@ def load_all(kind: str, target: Target, listeners: list[Listener], is_full: bool
     """Runs every load, also after one has failed. Returns whether all have passed."""
     check_coverage(target, listeners)
     sampler = RssSampler(target)
+    for listener in listeners:
+        Run(target, listener, is_full).perform(listener.setup)
     plan = [(listener, load) for type_ in LOAD_TYPES for listener in listeners for load in listener.loads if type(load) is type_]
     has_passed, oversized = True, 0
     for listener, load in plan:

@@ -15,6 +15,7 @@ from protocols.base import Connection, Disconnected, Refused, Request
 MIB = 1 << 20
 # Guards against hangs.
 DEADLINE_SECONDS = 240
+OVERLOADS = re.compile(r'^quorate_refusals_total\{cause="overloaded".*\} (\S+)$', re.MULTILINE)
 SERIES = re.compile(r'^quorate_client_memory_(\w+)\{.*?use="(\w+)".*\} (\S+)$', re.MULTILINE)
 
 
@@ -55,16 +56,22 @@ class Target:
                 time.sleep(random.uniform(backoff, 2 * backoff))
                 backoff = min(2 * backoff, 2)
 
-    def budget(self) -> dict[str, dict[str, int]]:
-        """Such as `budget()["peak_bytes"]["reply"]`."""
+    def metrics(self) -> str:
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
         try:
             with opener.open(f"http://{self.ip}:{self.ports['health']}/metrics", timeout=30) as response:
-                metrics = response.read().decode()
+                return response.read().decode()
         except OSError as error:
             raise Disconnected(f"no metrics: {error}") from error
+
+    def overloads(self) -> int:
+        """How many requests the member has refused for lack of room."""
+        return sum(int(float(it)) for it in OVERLOADS.findall(self.metrics()))
+
+    def budget(self) -> dict[str, dict[str, int]]:
+        """Such as `budget()["peak_bytes"]["reply"]`."""
         counts: dict[str, dict[str, int]] = {}
-        for name, use, value in SERIES.findall(metrics):
+        for name, use, value in SERIES.findall(self.metrics()):
             counts.setdefault(name, {})[use] = int(float(value))
         assert counts, "the member has no quorate_client_memory metrics"
         return counts

@@ -15,7 +15,7 @@ def spec(is_full: bool) -> dict[str, object]:
 def listeners(is_full: bool) -> list[Listener]:
     largest = blob(8 * MIB)
     resp = [
-        SlowReaders("gets", 4 * MB, Resp(["GET", "large"]), setup=lambda: [Resp(["SET", "large", blob(4 * MB)])]),
+        SlowReaders("gets", 4 * MB, Resp(["GET", "large"])),
         subscribers(is_full),
         Uploads("sets", MB, Resp(["SET", "upload", blob(MB)])),
         Largest("a value of 8 MiB", 8 * MIB, lambda: [Resp(["SET", "largest", largest]), Resp(["GET", "largest"])]),
@@ -26,6 +26,8 @@ def listeners(is_full: bool) -> list[Listener]:
         Largest("a value of 8 MiB", 8 * MIB, lambda: [Http("PUT /cache/largest", largest), Http("GET /cache/largest")]),
     ]
     return [
-        Listener("client", "RESP", [Resp(["SET", "probe", "value"], ["GET", "probe"])], resp),
+        Listener(
+            "client", "RESP", [Resp(["SET", "probe", "value"], ["GET", "probe"])], resp, lambda: [Resp(["SET", "large", blob(4 * MB)])]
+        ),
         Listener("http", "HTTP", [Http("PUT /cache/probe", b"value"), Http("GET /cache/probe")], http),
     ]

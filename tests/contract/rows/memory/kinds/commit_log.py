@@ -26,11 +26,11 @@ def listeners(is_full: bool) -> list[Listener]:
     expanded = 120 if is_full else 8
     expanding = batch([(b"", bytes(MB))] * expanded, is_compressed=True)
     fetched = 16 * MIB if is_full else 4 * MIB
+    setup = [create_topic("large"), produce("large", [large] * 16), create_topic("compressed"), produce("compressed", [expanding] * 4)]
     kafka = [
-        SlowReaders("fetches", fetched, fetch("large", 16, fetched), setup=lambda: [create_topic("large"), produce("large", [large] * 16)]),
+        SlowReaders("fetches", fetched, fetch("large", 16, fetched)),
         Uploads("requests of 1 MB", MB, produce("large", [large])),
         Largest("a request of 16 MiB", 16 * MIB, lambda: [produce("large", [large] * 16), fetch("large", 16, 16 * MIB)]),
-        Largest("compressed batches", 16 * MIB, lambda: [create_topic("compressed"), produce("compressed", [expanding] * 4)]),
     ]
     if is_full:
         kafka.append(Uploads("requests of 10 MB", 10 * MB, produce("large", [large] * 10), 100))
@@ -42,6 +42,8 @@ def listeners(is_full: bool) -> list[Listener]:
         Largest("50,000 records", MIB, lambda: [post("large", 7, 50_000)]),
     ]
     return [
-        Listener("client", "Kafka", [produce("entries", [batch([(b"probe", blob(4000))])]), fetch("entries", 1, 1024)], kafka),
+        Listener(
+            "client", "Kafka", [produce("entries", [batch([(b"probe", blob(4000))])]), fetch("entries", 1, 1024)], kafka, lambda: setup
+        ),
         Listener("http", "HTTP", [post("entries", 100), Http("GET /topics/entries/records?limit=1")], http),
     ]

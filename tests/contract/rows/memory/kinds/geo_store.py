@@ -29,7 +29,7 @@ def listeners(is_full: bool) -> list[Listener]:
     # Each runtime thread can have one reply that it has yet to count.
     overdraft = (os.cpu_count() or 1) * MB
     resp = [
-        SlowReaders("gets", MB, Resp(["GET", "large"]), setup=lambda: [Resp(["SET", "large", value])], overdraft=overdraft),
+        SlowReaders("gets", MB, Resp(["GET", "large"]), overdraft=overdraft),
         subscribers(is_full),
         Uploads("sets", MB, Resp(["SET", "upload", value])),
         Largest("a transaction of 8 MiB", 8 * MIB, lambda: [transaction, Resp(["MGET", *(f"{{tag}}{it}" for it in range(8))])], 8 * MB),
@@ -50,7 +50,7 @@ def listeners(is_full: bool) -> list[Listener]:
         Largest("batches", 8 * MIB, lambda: [Grpc(f"{SERVICE}/Batch", it) for it in batches], 8 * MB),
     ]
     return [
-        Listener("redis", "RESP", [Resp(["SET", "probe", "value"], ["GET", "probe"])], resp),
+        Listener("redis", "RESP", [Resp(["SET", "probe", "value"], ["GET", "probe"])], resp, lambda: [Resp(["SET", "large", value])]),
         Listener("client", "HTTP", [Http("PUT /v1/keys/probe", {"value": "value"}), Http("GET /v1/keys/probe")], http),
         Listener("client", "gRPC", [Grpc(f"{SERVICE}/Execute", set_register("probe", 100) + GET)], grpc),
     ]

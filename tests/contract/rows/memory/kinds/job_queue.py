@@ -26,8 +26,8 @@ def listeners(is_full: bool) -> list[Listener]:
     file = blob(4 * MB)
     path = f"/api/v1/files/{hashlib.sha256(file).hexdigest()}"
     streamed = "files are streamed"
-    # 64 MiB of specs in 50,000 jobs are the limits of a workflow.
-    fan_out = {"name": "sleep", "items": list(range(49_999 if is_full else 2000)), "parallelism": 1, "command": ["sleep", "600"]}
+    # The default memory request has room for about 29,000 of these jobs.
+    fan_out = {"name": "sleep", "items": list(range(25_000 if is_full else 2000)), "parallelism": 1, "command": ["sleep", "600"]}
     fan_out["env"] = {"PADDING": text(1000)}
     http = [
         SlowReaders("listings", 2 * MB, Http("GET /api/v1/crons"), setup=lambda: [cron("large", 80)]),

@@ -48,7 +48,7 @@ def listeners(is_full: bool) -> list[Listener]:
     keys = [b64(f"batch-{it}") for it in range(8)]
     batch = {"operations": [{"put": {"key": it, "value": b64(text(MB))}} for it in keys]}
     http = [
-        SlowReaders("gets", MB, Http("GET /kv/large-0"), setup=lambda: [Http(f"PUT /kv/large-{it}", blob(MB)) for it in range(5)]),
+        SlowReaders("gets", MB, Http("GET /kv/large-0")),
         SlowReaders("scans", 7 * MIB, Http("GET /kv?prefix=large-")),
         Uploads("puts", MB, lambda client: Http(f"PUT /kv/upload-{client % 16}", value)),
         Largest("a batch of 8 MiB", 11 * MIB, lambda: [Http("POST /kv:batch", batch), Http("POST /kv:read", {"keys": keys})], 8 * MB),
@@ -56,7 +56,7 @@ def listeners(is_full: bool) -> list[Listener]:
     uploads = [write_items(f"upload-{it}", 3) for it in range(16)]
     puts = [{"Put": {"TableName": "indexed", "Item": item(f"item-{it}")}} for it in range(10)]
     dynamodb = [
-        SlowReaders("batch reads", 5 * ITEM_BYTES, read_items("large", 5), setup=lambda: [create_table("items"), write_items("large", 5)]),
+        SlowReaders("batch reads", 5 * ITEM_BYTES, read_items("large", 5), setup=lambda: [write_items("large", 5)]),
         Uploads("batch writes", 3 * ITEM_BYTES, lambda client: uploads[client % 16]),
         Largest("a batch of 25 items", 25 * ITEM_BYTES, lambda: [write_items("batch", 25), read_items("batch", 25)], 10 * MB),
         Largest(
@@ -68,6 +68,12 @@ def listeners(is_full: bool) -> list[Listener]:
     ]
     probe = [DynamoDb("PutItem", TableName="items", Item=item("probe", 100)), DynamoDb("GetItem", TableName="items", Key=key("probe"))]
     return [
-        Listener("client", "HTTP", [Http("PUT /kv/probe", b"value"), Http("GET /kv/probe")], http),
-        Listener("dynamodb", "DynamoDB", probe, dynamodb),
+        Listener(
+            "client",
+            "HTTP",
+            [Http("PUT /kv/probe", b"value"), Http("GET /kv/probe")],
+            http,
+            lambda: [Http(f"PUT /kv/large-{it}", value) for it in range(5)],
+        ),
+        Listener("dynamodb", "DynamoDB", probe, dynamodb, lambda: [create_table("items")]),
     ]

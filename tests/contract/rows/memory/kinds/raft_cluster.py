@@ -44,7 +44,7 @@ def listeners(is_full: bool) -> list[Listener]:
     from_start, with_previous = field(3, 1), field(6, 1)
     batch = {"operations": [{"put": {"key": b64(f"batch/{it}"), "value": b64(text(780_000))}} for it in range(4)]}
     etcd = [
-        SlowReaders("ranges", MB, Etcd("KV/Range", prefix("large")), setup=lambda: fill("large", large, MB)),
+        SlowReaders("ranges", MB, Etcd("KV/Range", prefix("large"))),
         SlowReaders("watches of large values", 2 * MIB, watch("large", from_start)),
         SlowReaders("watches of small values", MIB, watch("small", from_start), setup=lambda: fill("small", small, 2000)),
         SlowReaders(
@@ -68,6 +68,6 @@ def listeners(is_full: bool) -> list[Listener]:
         Largest("a batch of 4 MiB", 4 * MIB, lambda: [Http("POST /kv:batch", batch)]),
     ]
     return [
-        Listener("etcd", "etcd", [put("probe", 100), Etcd("KV/Range", field(1, "probe"))], etcd),
+        Listener("etcd", "etcd", [put("probe", 100), Etcd("KV/Range", field(1, "probe"))], etcd, lambda: fill("large", large, MB)),
         Listener("client", "HTTP", [Http("PUT /kv/probe", b"value"), Http("GET /kv/probe")], http),
     ]
