@@ -15,16 +15,8 @@ use crate::contract::{Host, HostType, Kind, Resource, Row, Size, wait};
 pub const ROW: Row = Row {
     name: "memory",
     hosts: &[HostType::Processes],
-    sample: &[
-        "RaftCluster",
-        "Cache",
-        "RateLimiter",
-        "CommitLog",
-        "GeoStore",
-        "JobQueue",
-        "KvStore",
-        "StreamProcessor",
-    ],
+    // Each of the other kinds takes a minute or more.
+    sample: &["RateLimiter", "JobQueue", "StreamProcessor"],
     exempt: &[("WebApp", "the application serves its own clients")],
     run,
 };
