@@ -42,11 +42,7 @@ async fn unread_responses_do_not_block_writes() {
             held.push(answer);
         }
     }
-    assert_eq!(
-        (accepted, refused),
-        (3, 9),
-        "an eighth for each connection"
-    );
+    assert_eq!((accepted, refused), (3, 9), "an eighth for each connection");
     for key in 0..20 {
         let path = format!("/kv/{key}");
         let put = member.client("PUT", &path, &[], &large).await;

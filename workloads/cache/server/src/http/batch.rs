@@ -137,7 +137,9 @@ pub async fn batch(
         copies: 3,
     };
     let admission = &api.admission;
-    let mut admitted = admission.admit(&held, &headers, bounds.limit, "body", bounds.name).await?;
+    let mut admitted = admission
+        .admit(&held, &headers, bounds.limit, "body", bounds.name)
+        .await?;
     let (bytes, mut reservation) = api.read_body((&uri, &headers), body, bounds).await?;
     admitted.shrink(bytes.len());
     let operations = api.operations(&bytes)?;

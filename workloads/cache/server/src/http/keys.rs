@@ -112,7 +112,9 @@ pub async fn put(
         copies: 2,
     };
     let admission = &api.admission;
-    let mut admitted = admission.admit(&held, &headers, limits.limit, "body", limits.name).await?;
+    let mut admitted = admission
+        .admit(&held, &headers, limits.limit, "body", limits.name)
+        .await?;
     let (value, reservation) = api.read_body((&uri, &headers), body, limits).await?;
     admitted.shrink(value.len());
     let request = write_request(&key, &value, ttl, token.as_deref());
