@@ -151,20 +151,30 @@ impl Admission {
         }
         let share = self.responses.take(usage, length)?;
         let reservation = self.memory.try_reserve(Use::Reply, length)?;
-        Ok(Body::new(ChunkedBody {
-            rest: reservation.attach(bytes),
-            _share: Some(share),
-        }))
+        Ok(ChunkedBody::reserved(bytes, reservation, Some(share)))
     }
 
     /// Builds the body of a response whose memory was reserved before it was encoded.
-    pub fn reserved_body(bytes: Bytes, mut reservation: Reservation) -> Body {
-        reservation.shrink_to(bytes.len());
-        reservation.grow(bytes.len() - reservation.bytes());
-        Body::new(ChunkedBody {
-            rest: reservation.attach(bytes),
-            _share: None,
-        })
+    pub fn reserved_body(bytes: Bytes, reservation: Reservation) -> Body {
+        ChunkedBody::reserved(bytes, reservation, None)
+    }
+
+    /// Like [`Self::reserved_body`], for a read. A large one is refused if its connection has used its share.
+    pub fn read_body(
+        &self,
+        usage: &ConnectionUsage,
+        bytes: Bytes,
+        reservation: Reservation,
+    ) -> Result<Body, ApiError> {
+        if bytes.len() <= UNCOUNTED_BYTES {
+            return Ok(bytes.into());
+        }
+        let share = (bytes.len() > SMALL_BYTES).then(|| self.responses.take(usage, bytes.len()));
+        Ok(ChunkedBody::reserved(
+            bytes,
+            reservation,
+            share.transpose()?,
+        ))
     }
 }
 
@@ -259,6 +269,17 @@ impl Drop for Share {
 struct ChunkedBody {
     rest: Bytes,
     _share: Option<Share>,
+}
+
+impl ChunkedBody {
+    fn reserved(bytes: Bytes, mut reservation: Reservation, share: Option<Share>) -> Body {
+        reservation.shrink_to(bytes.len());
+        reservation.grow(bytes.len() - reservation.bytes());
+        Body::new(Self {
+            rest: reservation.attach(bytes),
+            _share: share,
+        })
+    }
 }
 
 impl http_body::Body for ChunkedBody {

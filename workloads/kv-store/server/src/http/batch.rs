@@ -22,7 +22,7 @@ use super::keys::VERSION;
 use super::options::{Consistency, expires_at_ms, refuse_entity_tags};
 use super::problems::problem;
 use super::table::Table;
-use super::{Api, context, json};
+use super::{Api, context};
 use crate::metrics::Class;
 
 /// The size of the core's largest batch in base64, and the limit's name in errors.
@@ -173,7 +173,7 @@ pub async fn read(
         unreachable!("a multi-key read returns items");
     };
     let entries = items.into_iter().flatten().map(Entry::from).collect();
-    Ok(json(&ReadResponse { entries }, reserved))
+    api.json(&usage, &ReadResponse { entries }, reserved)
 }
 
 fn table<'a>(api: &'a Api, uri: &Uri) -> Result<Table<'a>, ApiError> {

@@ -9,7 +9,7 @@ use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri};
 use quorate_kv_store_core::api::{self, ABSENT, Batch, EventualWrite, Operation, Request};
-use quorate_server_base::http::admission::{Admission, ConnectionUsage};
+use quorate_server_base::http::admission::ConnectionUsage;
 use quorate_server_base::http::keys::key;
 use quorate_server_base::http::openapi::RawBytes;
 use quorate_server_base::http::parameters::Parameters;
@@ -99,7 +99,7 @@ pub async fn get(
         CONTENT_TYPE,
         HeaderValue::from_static("application/octet-stream"),
     );
-    let mut response = Response::new(Admission::reserved_body(item.value, reserved));
+    let mut response = Response::new(api.admission.read_body(&usage, item.value, reserved)?);
     *response.headers_mut() = headers;
     Ok(response)
 }

@@ -135,17 +135,23 @@ impl Api {
         self.measure(class, self.config.reads.run(max_bytes, read))
             .await
     }
-}
 
-/// A JSON response, in the memory that its read has reserved.
-fn json(body: &impl Serialize, reserved: Reservation) -> Response {
-    let mut json = serde_json::to_vec(body).expect("a response is valid JSON");
-    json.shrink_to_fit();
-    let headers = [
-        (CACHE_CONTROL, "no-cache"),
-        (CONTENT_TYPE, "application/json"),
-    ];
-    (headers, Admission::reserved_body(json.into(), reserved)).into_response()
+    /// A JSON response, in the memory that its read has reserved.
+    fn json(
+        &self,
+        usage: &ConnectionUsage,
+        body: &impl Serialize,
+        reserved: Reservation,
+    ) -> Result<Response, ApiError> {
+        let mut json = serde_json::to_vec(body).expect("a response is valid JSON");
+        json.shrink_to_fit();
+        let headers = [
+            (CACHE_CONTROL, "no-cache"),
+            (CONTENT_TYPE, "application/json"),
+        ];
+        let body = self.admission.read_body(usage, json.into(), reserved)?;
+        Ok((headers, body).into_response())
+    }
 }
 
 /// The router of the client listener.

@@ -10,8 +10,8 @@ use quorate_server_base::http::admission::ConnectionUsage;
 use quorate_server_base::http::parameters::Parameters;
 use quorate_server_base::http::problem::{ApiError, bad_request};
 
+use super::Api;
 use super::problems::problem;
-use super::{Api, json};
 use crate::metrics::Class;
 use crate::range_list::RangeList;
 
@@ -41,5 +41,5 @@ pub async fn list(
     }
     let _admitted = api.admit(&usage, Class::EventualRead).await?;
     let ranges = api.store.ranges(offset, limit).await;
-    Ok(json(&ranges.map_err(problem)?, Reservation::default()))
+    api.json(&usage, &ranges.map_err(problem)?, Reservation::default())
 }

@@ -18,11 +18,11 @@ use quorate_server_base::http::problem::{ApiError, bad_request};
 use serde::Serialize;
 use utoipa::ToSchema;
 
+use super::Api;
 use super::entry::{Entry, client_key};
 use super::options::{Consistency, read_level};
 use super::problems::problem;
 use super::table::{MAX_KEY_BYTES, Table};
-use super::{Api, json};
 
 const DEFAULT_LIMIT: usize = 100;
 /// The last entry ends beyond the limit of a page.
@@ -78,7 +78,7 @@ pub async fn scan(
         .measure(class, api.config.reads.run(MAX_PAGE_BYTES, read))
         .await;
     let (page, reserved) = page.map_err(problem)?;
-    Ok(json(&page, reserved))
+    api.json(&usage, &page, reserved)
 }
 
 fn parse(parameters: &Parameters, table: Table<'_>) -> Result<Scan, ApiError> {

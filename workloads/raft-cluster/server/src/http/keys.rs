@@ -166,7 +166,7 @@ pub async fn get<G: GroupAccess>(
             read.age,
             response_headers,
             [(CONTENT_TYPE, "application/octet-stream")],
-            reply_memory::body(record.value, reservation),
+            api.admission.read_body(&usage, record.value, reservation)?,
         )
             .into_response(),
         ReadOutcome::NotModified => {

@@ -118,7 +118,7 @@ pub async fn page<G: GroupAccess>(
     Ok((
         read.age,
         response_headers,
-        reply_memory::body(json, reservation),
+        api.admission.read_body(&usage, json.into(), reservation)?,
     )
         .into_response())
 }
