@@ -42,8 +42,8 @@ fn a_plan_names_the_jobs_at_risk_and_passes_an_unhealthy_worker() {
 }
 
 #[test]
-fn the_leader_is_told_of_a_recent_oom_kill_of_a_busy_worker() {
-    for (reason, age_seconds, is_told) in [
+fn a_recent_oom_kill_of_a_busy_worker_is_reported_to_the_leader() {
+    for (reason, age_seconds, is_reported) in [
         ("OOMKilled", 1, true),
         ("OOMKilled", 60, false),
         ("Error", 1, false),
@@ -64,8 +64,8 @@ fn the_leader_is_told_of_a_recent_oom_kill_of_a_busy_worker() {
         }
         let desired = kind().validate(&same, &env()).unwrap();
         let actions = format!("{:?}", desired.decide(&state.observed, now).actions);
-        assert_eq!(actions.contains("oomKilled"), is_told, "{actions}");
-        assert_eq!(actions.contains("worker-1"), is_told, "{actions}");
+        assert_eq!(actions.contains("oomKilled"), is_reported, "{actions}");
+        assert_eq!(actions.contains("worker-1"), is_reported, "{actions}");
         assert!(!actions.contains("worker-0"), "{actions}");
     }
 }

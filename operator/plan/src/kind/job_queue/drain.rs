@@ -18,7 +18,7 @@ use crate::WaitLimit;
 use crate::pool::{IGNORE_BLOCKERS, Independent, MemberSet, Reason, Step, View, rollout};
 use crate::{Action, Group};
 
-/// For how long the leader is told of an OOM kill. It needs that once, before the lease expires.
+/// How long an OOM kill is reported to the leader, which needs one report before the lease expires.
 const OOM_REPORT_PERIOD: Duration = Duration::from_secs(20);
 
 /// The drain logic of one reconcile.

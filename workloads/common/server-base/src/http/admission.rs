@@ -265,7 +265,7 @@ impl Drop for Share {
     }
 }
 
-/// A response body that is sent in chunks, so that a slow reader can be told from a stalled one.
+/// A response body that is sent in chunks, to distinguish a slow reader from a stalled one.
 struct ChunkedBody {
     rest: Bytes,
     _share: Option<Share>,
