@@ -5,11 +5,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, Result, bail, ensure};
+use aws_lc_rs::digest::{self, SHA256};
 use futures::TryStreamExt;
 use object_store::ObjectStoreExt;
 use object_store::path::Path;
 use quorate_wire::BackupPart;
-use ring::digest::{self, SHA256};
 
 use crate::blocks::BLOCK_BYTES;
 use crate::catalog::Backup;

@@ -1,10 +1,10 @@
 //! Writes and reads one part of a backup as a stream, in bounded memory.
 
 use anyhow::{Context, Result, ensure};
+use aws_lc_rs::digest::{self, SHA256};
 use bytes::Bytes;
 use object_store::ObjectStoreExt;
 use quorate_wire::BackupPart;
-use ring::digest::{self, SHA256};
 
 use crate::blocks::{self, BLOCK_BYTES};
 use crate::manifest::{Contents, FORMAT, INCREMENTAL_FORMAT, Manifest, SEGMENTED_FORMAT};

@@ -1,8 +1,8 @@
 //! Reads the blocks of one part in order, across its segments.
 
 use anyhow::{Context, Result, ensure};
+use aws_lc_rs::digest::{self, SHA256};
 use bytes::{Bytes, BytesMut};
-use ring::digest::{self, SHA256};
 
 use crate::blocks;
 use crate::download::Download;

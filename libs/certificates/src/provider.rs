@@ -2,9 +2,7 @@
 
 use rustls::crypto::CryptoProvider;
 
-/// ring's algorithms. rustls deprecates them because they lack a post-quantum key exchange. Its other provider, AWS-LC, would be a
-/// second TLS stack beside the one that kube, object_store and rcgen use here.
-#[expect(deprecated)]
+/// AWS-LC's algorithms, with the post-quantum key exchange first.
 pub fn crypto_provider() -> CryptoProvider {
-    rustls::crypto::ring::default_provider()
+    rustls::crypto::aws_lc_rs::default_provider()
 }

@@ -48,11 +48,7 @@ pub fn client_config(trust: Trust<'_>) -> Result<ClientConfig> {
     let is_system_configured = ["SSL_CERT_FILE", "SSL_CERT_DIR"]
         .iter()
         .any(|name| std::env::var_os(name).is_some());
-    #[expect(
-        deprecated,
-        reason = "ring is the only TLS stack: see libs/certificates/src/provider.rs"
-    )]
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let builder = ClientConfig::builder_with_provider(provider.clone());
     let builder = builder.with_safe_default_protocol_versions()?;
     let roots = Arc::new(roots(trust, system, is_system_configured)?);

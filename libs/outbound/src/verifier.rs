@@ -102,11 +102,7 @@ mod tests {
         let mut roots = RootCertStore::empty();
         roots.add(trusted.clone()).unwrap();
         let roots = Arc::new(roots);
-        #[expect(
-            deprecated,
-            reason = "ring is the only TLS stack: see libs/certificates/src/provider.rs"
-        )]
-        let provider = rustls::crypto::ring::default_provider().into();
+        let provider = rustls::crypto::aws_lc_rs::default_provider().into();
         let standard = WebPkiServerVerifier::builder_with_provider(roots.clone(), provider);
         let standard = standard.build().unwrap();
         let verifier = Verifier { standard, roots };

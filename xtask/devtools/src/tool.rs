@@ -43,7 +43,7 @@ pub fn cargo(root: &Path) -> Command {
     if let Some(toolchain) = rustup_toolchain(Path::new(env!("CARGO"))) {
         cargo.env("RUSTUP_TOOLCHAIN", toolchain);
     }
-    // Remove the variables that `cargo run` set. ring's build script would see them as a change and rebuild all its dependents.
+    // Remove the variables that `cargo run` set. A build script would see them as a change, and cargo would rebuild its dependents.
     let ours = |name: &str| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_");
     for (name, _) in std::env::vars().filter(|(name, _)| ours(name)) {
         cargo.env_remove(name);

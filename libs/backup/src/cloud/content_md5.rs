@@ -3,12 +3,12 @@
 //! `object_store` offers only the newer `x-amz-checksum-*` headers, which not every S3-compatible store accepts.
 
 use anyhow::Result;
+use aws_lc_rs::digest::{self, SHA256};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use http_body_util::BodyExt;
 use md5::{Digest, Md5};
 use object_store::aws::{AwsAuthorizer, AwsCredentialProvider};
 use object_store::client::HttpRequest;
-use ring::digest::{self, SHA256};
 
 #[derive(Debug)]
 pub(super) struct ContentMd5 {

@@ -59,16 +59,13 @@ impl FakeS3 {
     pub fn start() -> Self {
         let issued = rcgen::generate_simple_self_signed(["bucket.localhost".to_owned()]).unwrap();
         let key = PrivateKeyDer::Pkcs8(issued.signing_key.serialize_der().into());
-        #[expect(
-            deprecated,
-            reason = "ring is the only TLS stack: see libs/certificates/src/provider.rs"
-        )]
-        let tls =
-            ServerConfig::builder_with_provider(rustls::crypto::ring::default_provider().into())
-                .with_safe_default_protocol_versions()
-                .unwrap()
-                .with_no_client_auth()
-                .with_single_cert(vec![issued.cert.der().clone()], key);
+        let tls = ServerConfig::builder_with_provider(
+            rustls::crypto::aws_lc_rs::default_provider().into(),
+        )
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_no_client_auth()
+        .with_single_cert(vec![issued.cert.der().clone()], key);
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let fake = Self {
             port: listener.local_addr().unwrap().port(),

@@ -3,8 +3,8 @@
 
 use std::num::NonZeroU32;
 
+use aws_lc_rs::{digest, hmac, pbkdf2};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use ring::{digest, hmac, pbkdf2};
 
 /// The PBKDF2 iterations: Kafka's default and minimum.
 pub const ITERATIONS: NonZeroU32 = NonZeroU32::new(4096).unwrap();
@@ -71,7 +71,7 @@ impl Hash {
 /// # Errors
 /// The system has no source of randomness.
 pub fn random() -> std::io::Result<[u8; 32]> {
-    let random = ring::rand::generate(&ring::rand::SystemRandom::new());
+    let random = aws_lc_rs::rand::generate(&aws_lc_rs::rand::SystemRandom::new());
     Ok(random
         .map_err(|_| std::io::Error::other("no source of randomness"))?
         .expose())

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use aws_lc_rs::hmac;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 pub use quorate_job_queue_formats::files::*;
-use ring::hmac;
 use serde::{Deserialize, Serialize};
 
 use crate::proto::ProcessId;

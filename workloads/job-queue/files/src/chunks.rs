@@ -2,11 +2,11 @@
 
 use std::io::{self, BufWriter, ErrorKind, Read, Write};
 
+use aws_lc_rs::digest::{Context, SHA256};
 use bytes::{Buf, Bytes};
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
 use quorate_job_queue_formats::files::{Blob, hex};
-use ring::digest::{Context, SHA256};
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 

@@ -3,12 +3,12 @@
 use std::fmt::Write;
 use std::time::SystemTime;
 
+use aws_lc_rs::digest::{SHA256, digest};
+use aws_lc_rs::hmac::{self, HMAC_SHA256, Key};
 use http::request::Parts;
 use jiff::civil::DateTime;
 use jiff::tz::Offset;
 use jiff::{SignedDuration, Timestamp};
-use ring::digest::{SHA256, digest};
-use ring::hmac::{self, HMAC_SHA256, Key};
 
 use crate::error::{Error, Result};
 

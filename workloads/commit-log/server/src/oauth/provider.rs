@@ -1,12 +1,14 @@
-//! Supplies ring as the cryptography of `jsonwebtoken`, whose own backends would add a second stack.
+//! The cryptography of `jsonwebtoken`, whose own backend refuses some issuers' RSA keys.
 //!
 //! It verifies only signatures of public keys. With HMAC, a public key could serve as the secret.
 
+use aws_lc_rs::signature::{
+    self, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm,
+};
 use jsonwebtoken::crypto::{CryptoProvider, JwtVerifier, KeyUtils};
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::signature::{Error, Verifier};
 use jsonwebtoken::{Algorithm, DecodingKey, DecodingKeyKind};
-use ring::signature::{self, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm};
 
 static PROVIDER: CryptoProvider = CryptoProvider {
     signer_factory: |_, _| Err(ErrorKind::UnsupportedAlgorithm.into()),
@@ -14,7 +16,7 @@ static PROVIDER: CryptoProvider = CryptoProvider {
         if algorithm.family() != key.family() {
             return Err(ErrorKind::InvalidAlgorithm.into());
         }
-        Ok(Box::new(RingVerifier {
+        Ok(Box::new(PublicKeyVerifier {
             algorithm: *algorithm,
             key: key.clone(),
         }))
@@ -28,18 +30,18 @@ pub fn install() {
     let _ = PROVIDER.install_default();
 }
 
-struct RingVerifier {
+struct PublicKeyVerifier {
     algorithm: Algorithm,
     key: DecodingKey,
 }
 
-impl JwtVerifier for RingVerifier {
+impl JwtVerifier for PublicKeyVerifier {
     fn algorithm(&self) -> Algorithm {
         self.algorithm
     }
 }
 
-impl Verifier<Vec<u8>> for RingVerifier {
+impl Verifier<Vec<u8>> for PublicKeyVerifier {
     fn verify(&self, message: &[u8], signed: &Vec<u8>) -> Result<(), Error> {
         let verified = match self.key.kind() {
             DecodingKeyKind::RsaModulusExponent { n, e } => {
@@ -52,7 +54,7 @@ impl Verifier<Vec<u8>> for RingVerifier {
                     Algorithm::PS512 => &signature::RSA_PSS_2048_8192_SHA512,
                     _ => return Err(Error::new()),
                 };
-                // Some issuers publish the modulus with Java's sign byte, which ring refuses.
+                // Some issuers publish the modulus with Java's sign byte, which AWS-LC refuses.
                 let n = n.strip_prefix(&[0]).unwrap_or(n);
                 RsaPublicKeyComponents { n, e: e.as_slice() }.verify(parameters, message, signed)
             }

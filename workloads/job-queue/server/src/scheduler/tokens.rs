@@ -41,7 +41,7 @@ impl Role {
 
 /// The key for attempt tokens, in case this scheduler is the first to store one.
 pub(super) fn random_key() -> anyhow::Result<[u8; 32]> {
-    let key = ring::rand::generate(&ring::rand::SystemRandom::new());
+    let key = aws_lc_rs::rand::generate(&aws_lc_rs::rand::SystemRandom::new());
     Ok(key
         .map_err(|_| anyhow::anyhow!("the system provides no random numbers"))?
         .expose())

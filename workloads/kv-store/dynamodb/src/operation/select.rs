@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use aws_lc_rs::digest::{Digest, SHA256, digest};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use quorate_kv_store_core::api::{self, ReadLevel};
-use ring::digest::{Digest, SHA256, digest};
 use serde_json::json;
 
 use super::page::{self, PageRequest, table_with_index};

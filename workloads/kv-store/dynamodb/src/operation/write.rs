@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use aws_lc_rs::digest::{SHA256, digest};
 use bytes::Bytes;
 use futures::future::{join_all, try_join_all};
 use quorate_kv_store_core::api::ReadLevel;
-use ring::digest::{SHA256, digest};
 use serde_json::{Value as Json, json};
 
 use super::item_collections::ItemCollections;

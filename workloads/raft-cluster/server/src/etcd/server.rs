@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
+use aws_lc_rs::digest::{SHA256, digest};
 use quorate_etcd_proto::{EtcdError, ResponseHeader};
 use quorate_grpc::unary::Unary;
 use quorate_member_runtime::Member;
@@ -18,7 +19,6 @@ use quorate_server_base::required_task::required;
 use quorate_server_base::resolve::Resolver;
 use quorate_store::{Read, StateError};
 use quorate_wire::MemberState;
-use ring::digest::{SHA256, digest};
 use tokio::sync::{Semaphore, watch};
 use tonic::Code;
 

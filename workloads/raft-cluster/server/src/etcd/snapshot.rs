@@ -3,6 +3,7 @@
 
 use std::time::SystemTime;
 
+use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use quorate_etcd_proto::{Empty, EtcdError, SnapshotResponse};
@@ -12,7 +13,6 @@ use quorate_multi_raft_core::export;
 use quorate_raft_cluster_core::View;
 use quorate_server_base::client_memory::{self, SMALL_BYTES, Use};
 use quorate_server_base::serve::WRITE_TIMEOUT;
-use ring::digest::{Context, SHA256};
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc};
 use tonic::Code;

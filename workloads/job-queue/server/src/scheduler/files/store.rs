@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
+use aws_lc_rs::digest::{SHA256, digest};
 use futures::stream::FuturesUnordered;
 use futures::{StreamExt, TryStreamExt};
 use http::StatusCode;
@@ -13,7 +14,6 @@ use quorate_job_queue_core::files::{FileCall, FileReply, Object, Upload, UploadC
 use quorate_job_queue_files::chunks::{self, CHUNK_BYTES, Chunks};
 use quorate_multi_raft_core::BLOBS_DIR;
 use quorate_wire::{BackupLocation, Suffrage};
-use ring::digest::{SHA256, digest};
 
 use super::bucket::BucketStore;
 use super::buffers;
