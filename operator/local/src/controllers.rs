@@ -263,11 +263,9 @@ fn publish_names(node: &Node) -> anyhow::Result<()> {
             .iter()
             .map(|(name, address)| format!("{address} {name}\n"))
             .collect();
-        replace_file(
-            &node.dir.hosts_file(),
-            lines.as_bytes(),
-            Durability::Process,
-        )?;
+        node.open_dir.write(&node.dir.hosts_file(), |file| {
+            replace_file(file, lines.as_bytes(), Durability::Process)
+        })?;
     }
     Ok(())
 }

@@ -236,7 +236,7 @@ pub(crate) fn is_same_dir(one: &Path, other: &Path) -> bool {
 }
 
 /// The device and inode of a path.
-pub(crate) fn identity(path: &Path) -> Option<(u64, u64)> {
+fn identity(path: &Path) -> Option<(u64, u64)> {
     let found = fs::metadata(path).ok()?;
     Some((found.dev(), found.ino()))
 }

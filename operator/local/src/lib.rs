@@ -29,6 +29,7 @@ mod members;
 mod monitoring;
 mod network;
 mod node;
+mod open_folder;
 mod operator;
 mod ownership;
 mod pod_process;

@@ -17,6 +17,7 @@ use crate::images::Images;
 use crate::launch::PodFiles;
 use crate::members::Members;
 use crate::network::Subnet;
+use crate::open_folder::OpenFolder;
 use crate::resources::{ResourceType, ResourceTypes};
 use crate::state_dir::StateDir;
 use crate::store::{ObjectKey, Store};
@@ -46,6 +47,7 @@ pub struct Notice {
 pub struct Node {
     /// The state folder.
     pub dir: StateDir,
+    pub(crate) open_dir: OpenFolder,
     /// The objects.
     pub store: Store,
     pub(crate) images: Images,
@@ -95,6 +97,7 @@ impl Node {
         notices: UnboundedSender<Notice>,
     ) -> anyhow::Result<Self> {
         Ok(Self {
+            open_dir: OpenFolder::open(dir.root())?,
             store: Store::open(&dir.objects(), types)?,
             members: Arc::new(Members::new()?),
             hosts: Arc::default(),

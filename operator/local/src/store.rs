@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 use tokio::sync::watch;
 
-use crate::folder_identity::identity;
+use crate::open_folder::OpenFolder;
 use crate::resources::ResourceTypes;
 use crate::state_dir::{Durability, StateDirError, io_error, make_dir, replace_json, sync_dir};
 
@@ -23,9 +23,7 @@ pub use object::{ObjectKey, StoreError};
 /// The objects of one state folder.
 #[derive(Debug)]
 pub struct Store {
-    folder: PathBuf,
-    /// The folder's device and inode when it was opened.
-    identity: Option<(u64, u64)>,
+    folder: OpenFolder,
     pub(crate) types: &'static ResourceTypes,
     load_warnings: Vec<String>,
     state: Mutex<State>,
@@ -52,8 +50,7 @@ impl Store {
         make_dir(folder)?;
         let loaded = load::load(folder, types)?;
         Ok(Self {
-            folder: folder.to_owned(),
-            identity: identity(folder),
+            folder: OpenFolder::open(folder)?,
             types,
             load_warnings: loaded.warnings,
             state: Mutex::new(State {
@@ -75,10 +72,11 @@ impl Store {
 
     /// Fails if the folder has moved, because writes to the old path could corrupt another folder.
     pub(crate) fn check_not_moved(&self) -> Result<(), StateDirError> {
-        if self.identity.is_some() && identity(&self.folder) == self.identity {
+        if !self.folder.has_moved() {
             return Ok(());
         }
-        let root = self.folder.parent().unwrap_or(&self.folder);
+        let folder = self.folder.path();
+        let root = folder.parent().unwrap_or(folder);
         Err(StateDirError::Moved(root.to_owned()))
     }
 
@@ -309,16 +307,18 @@ impl Store {
         let mut state = self.lock();
         let mut object = state.checked(key, uid, None)?.clone();
         self.check_not_moved()?;
-        let file = self.file(key);
-        match fs::remove_file(&file) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                return Err(io_error("cannot remove", &file)(error).into());
+        self.folder.write(&self.file(key), |file| {
+            match fs::remove_file(file) {
+                Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+                    return Err(io_error("cannot remove", file)(error));
+                }
+                _ => {}
             }
-            _ => {}
-        }
-        if let Some(folder) = file.parent().filter(|_| !is_transient(&key.plural)) {
-            sync_dir(folder).map_err(io_error("cannot sync", folder))?;
-        }
+            if let Some(folder) = file.parent().filter(|_| !is_transient(&key.plural)) {
+                sync_dir(folder).map_err(io_error("cannot sync the removal of", file))?;
+            }
+            Ok(())
+        })?;
         state.objects.remove(key);
         let version = next_version(state.version);
         state.version = version;
@@ -395,9 +395,10 @@ impl Store {
         } else {
             Durability::Machine
         };
+        let write = |file: &Path| replace_json(file, &object, durability);
         let kept = self
             .check_not_moved()
-            .and_then(|()| replace_json(&self.file(&key), &object, durability));
+            .and_then(|()| self.folder.write(&self.file(&key), write));
         state.write_error = kept.as_ref().err().map(ToString::to_string);
         // Pod status must stay current in memory even on a full disk.
         if !transient {
@@ -417,6 +418,7 @@ impl Store {
 
     fn file(&self, key: &ObjectKey) -> PathBuf {
         self.folder
+            .path()
             .join(&key.plural)
             .join(&key.namespace)
             .join(format!("{}.json", key.name))
