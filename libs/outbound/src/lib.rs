@@ -1,11 +1,13 @@
 //! Connections to other systems: which CAs verify the server, and which proxy leads to it.
 //!
-//! [`Outbound::new`] supplies both. A client that never uses a proxy calls [`client_config`] alone.
+//! [`Outbound::new`] supplies both. A client that never uses a proxy calls [`client_config`] alone,
+//! and for HTTP passes the result to [`HttpClient`].
 //! Connections between members and from the operator to members use neither.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod connector;
+mod http_client;
 mod proxy;
 mod request_secrets;
 mod trust;
@@ -20,6 +22,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 pub use connector::HttpStream;
+pub use http_client::HttpClient;
 pub use proxy::Proxies;
 pub use request_secrets::RequestSecrets;
 pub use trust::{Trust, client_config};

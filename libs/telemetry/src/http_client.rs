@@ -8,11 +8,6 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use http::{Request, Response, Uri};
-use http_body_util::{BodyExt, Full, Limited};
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::rt::TokioExecutor;
 use opentelemetry_http::{HttpClient, HttpError};
 use quorate_outbound::{Trust, client_config};
 use rustls::ClientConfig;
@@ -27,7 +22,7 @@ const MAX_RESPONSE_BYTES: usize = 64 << 10;
 const WARNING_INTERVAL: Duration = Duration::from_secs(600);
 
 pub(crate) struct CollectorClient {
-    connector: HttpsConnector<HttpConnector>,
+    tls: ClientConfig,
     timeout: Duration,
     warn: Box<dyn Fn(String) + Send + Sync>,
     warned_at: Mutex<Option<Instant>>,
@@ -36,9 +31,8 @@ pub(crate) struct CollectorClient {
 
 impl CollectorClient {
     pub fn new(config: &Config, warn: Box<dyn Fn(String) + Send + Sync>) -> Result<Self> {
-        let connector = HttpsConnectorBuilder::new().with_tls_config(tls_config(config)?);
         Ok(Self {
-            connector: connector.https_or_http().enable_http1().build(),
+            tls: tls_config(config)?,
             timeout: config.timeout,
             warn,
             warned_at: Mutex::default(),
@@ -54,13 +48,9 @@ impl CollectorClient {
     /// Uses a new connection, because nothing would poll an idle one between batches.
     fn send(&self, request: Request<Bytes>) -> Result<Response<Bytes>> {
         let exchange = async {
-            let client = Client::builder(TokioExecutor::new()).build(self.connector.clone());
-            let (parts, body) = client.request(request.map(Full::new)).await?.into_parts();
-            let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await;
-            Ok(Response::from_parts(
-                parts,
-                body.map_err(anyhow::Error::from_boxed)?.to_bytes(),
-            ))
+            let client = quorate_outbound::HttpClient::new(self.tls.clone())?;
+            let response = client.fetch(request, MAX_RESPONSE_BYTES).await?;
+            Ok(response.map(Bytes::from))
         };
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()

@@ -7,13 +7,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, header};
-use http_body_util::{BodyExt, Empty, Limited};
-use hyper::body::Incoming;
-use hyper_rustls::HttpsConnectorBuilder;
-use hyper_util::client::legacy::Client;
-use hyper_util::rt::{TokioExecutor, TokioIo};
+use http_body_util::{BodyExt, Full, Limited};
+use hyper_util::rt::TokioIo;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use quorate_outbound::{Trust, client_config};
+use quorate_outbound::{HttpClient, Trust, client_config};
 use rustls::ClientConfig;
 use serde::Deserialize;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -172,37 +169,32 @@ impl Prometheus {
             None => format!("query?query={query}"),
         };
         let mut request = Request::get(format!("{base}/api/v1/{path}"))
-            .body(Empty::new())
+            .body(Bytes::new())
             .map_err(|error| fail(error.to_string()))?;
         *request.headers_mut() = self.headers(options.token)?;
         let tls = self.tls(options.ca)?;
         let timeout = options.timeout.unwrap_or(QUERY_TIMEOUT);
         let exchange = async {
-            let response = match options.tunnel {
+            match options.tunnel {
                 Some(tunnel) => send_through(tunnel, tls, request).await,
-                None => send(tls, request).await,
-            };
-            let response = response.map_err(|error| fail(error_chain(error.as_ref())))?;
-            let status = response.status();
-            let body = Limited::new(response.into_body(), MAX_BODY_BYTES)
-                .collect()
-                .await;
-            let body = body.map_err(|error| fail(error_chain(error.as_ref())))?;
-            Ok::<_, PrometheusError>((status, body.to_bytes()))
+                None => Ok(HttpClient::new(tls)?.fetch(request, MAX_BODY_BYTES).await?),
+            }
         };
-        let (status, body) = tokio::time::timeout(timeout, exchange)
+        let response = tokio::time::timeout(timeout, exchange)
             .await
-            .map_err(|_| fail(format!("no response within {timeout:?}")))??;
+            .map_err(|_| fail(format!("no response within {timeout:?}")))?
+            .map_err(|error| fail(error_chain(error.as_ref())))?;
+        let status = response.status();
         if matches!(status.as_u16(), 401 | 403) {
             // The body is not quoted: a proxy may echo the credentials.
             return Err(fail(format!("{status}; check the token and the tenant")));
         }
         if !status.is_success() {
-            let body = String::from_utf8_lossy(&body);
+            let body = String::from_utf8_lossy(response.body());
             let start: String = body.trim().chars().take(MAX_QUOTED_CHARS).collect();
             return Err(fail(format!("{status}: {start}")));
         }
-        serde_json::from_slice(&body)
+        serde_json::from_slice(response.body())
             .map_err(|error| fail(format!("not a query response ({error}); check the URL")))
     }
 
@@ -241,23 +233,12 @@ impl Prometheus {
     }
 }
 
-type SendResult = Result<Response<Incoming>, Box<dyn std::error::Error + Send + Sync>>;
-
-async fn send(tls: ClientConfig, request: Request<Empty<Bytes>>) -> SendResult {
-    let connector = HttpsConnectorBuilder::new()
-        .with_tls_config(tls)
-        .https_or_http()
-        .enable_http1()
-        .build();
-    let client = Client::builder(TokioExecutor::new()).build(connector);
-    Ok(client.request(request).await?)
-}
-
+/// Uses hyper, because [`HttpClient`] cannot run on a given stream.
 async fn send_through(
     mut tunnel: Box<dyn Tunnel>,
     tls: ClientConfig,
-    mut request: Request<Empty<Bytes>>,
-) -> SendResult {
+    mut request: Request<Bytes>,
+) -> Result<Response<Vec<u8>>, Box<dyn std::error::Error + Send + Sync>> {
     let uri = request.uri().clone();
     let authority = uri.authority().ok_or("the URL has no host")?;
     if uri.scheme_str() == Some("https") {
@@ -279,7 +260,10 @@ async fn send_through(
     let (mut sender, connection) =
         hyper::client::conn::http1::handshake(TokioIo::new(tunnel)).await?;
     tokio::spawn(connection);
-    Ok(sender.send_request(request).await?)
+    let response = sender.send_request(request.map(Full::new)).await?;
+    let (head, body) = response.into_parts();
+    let body = Limited::new(body, MAX_BODY_BYTES).collect().await?;
+    Ok(Response::from_parts(head, body.to_bytes().into()))
 }
 
 fn bearer_from_file(path: &Path) -> Result<HeaderValue, PrometheusError> {

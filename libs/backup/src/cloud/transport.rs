@@ -1,4 +1,7 @@
 //! The HTTP client under `object_store`: TLS, timeouts, and which failures are retried.
+//!
+//! It uses hyper, because reqwest's read timeout also counts the time of an upload, and so cannot
+//! tell a slow one from a stalled one.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};

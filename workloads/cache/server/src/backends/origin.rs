@@ -8,15 +8,10 @@ use anyhow::{Context, ensure};
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{Method, Request};
-use http_body_util::{BodyExt, Full};
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::rt::{TokioExecutor, TokioTimer};
 use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts};
 use quorate_breaker::{BreakerPolicy, CircuitBreaker};
 use quorate_cache_core::Origin;
-use quorate_outbound::{Trust, client_config};
+use quorate_outbound::{HttpClient, Trust, client_config};
 use quorate_server_base::metrics::{Registry, register};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -61,7 +56,7 @@ type Response = Result<Option<Vec<u8>>, OriginError>;
 /// The connection pool and health of an origin.
 pub struct OriginClient {
     origin: Origin,
-    http: Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
+    http: HttpClient,
     max_value_bytes: usize,
     connections: Semaphore,
     breaker: Mutex<CircuitBreaker>,
@@ -139,13 +134,9 @@ impl OriginClient {
             "origins: `{prefix}` needs ttlSeconds of at least 1, and timeoutMs of 1 to 10000"
         );
         let tls = client_config(Trust::System.for_url(&origin.url)).context("origins")?;
-        let connector = HttpsConnectorBuilder::new().with_tls_config(tls);
         Ok(Arc::new(Self {
             origin: origin.clone(),
-            http: Client::builder(TokioExecutor::new())
-                .pool_timer(TokioTimer::new())
-                .pool_idle_timeout(IDLE_TIMEOUT)
-                .build(connector.https_or_http().enable_http1().build()),
+            http: HttpClient::with_idle_timeout(tls, IDLE_TIMEOUT)?,
             max_value_bytes,
             connections: Semaphore::new(Self::MAX_CONNECTIONS),
             breaker: Mutex::new(CircuitBreaker::new(BREAKER)),
@@ -211,9 +202,7 @@ impl OriginClient {
         if method == Method::PUT {
             request = request.header(CONTENT_TYPE, "application/octet-stream");
         }
-        let request = request
-            .body(Bytes::copy_from_slice(body).into())
-            .map_err(failed)?;
+        let request = request.body(Bytes::copy_from_slice(body)).map_err(failed)?;
         let response = timeout(limit, self.exchange(request, reserve))
             .await
             .unwrap_or_else(|_| Err(failed("no response within timeoutMs")));
@@ -244,15 +233,11 @@ impl OriginClient {
 
     async fn exchange(
         &self,
-        request: Request<Full<Bytes>>,
+        request: Request<Bytes>,
         mut reserve: impl FnMut(usize) -> Result<(), String>,
     ) -> Response {
         let method = request.method().clone();
-        let mut response = self
-            .http
-            .request(request)
-            .await
-            .map_err(|error| failed(anyhow::Error::new(error).root_cause()))?;
+        let mut response = self.http.send(request).await.map_err(transport_failed)?;
         match response.status().as_u16() {
             200..300 if method == Method::GET => {}
             200..300 => return Ok(None),
@@ -266,8 +251,7 @@ impl OriginClient {
             }
         }
         let mut value = Vec::new();
-        while let Some(frame) = response.frame().await {
-            let part = frame.map_err(failed)?.into_data().unwrap_or_default();
+        while let Some(part) = response.chunk().await.map_err(transport_failed)? {
             if value.len() + part.len() > self.max_value_bytes {
                 return Err(OriginError::Refused(
                     "ERR the origin's value exceeds limits.maxValueBytes".into(),
@@ -278,6 +262,10 @@ impl OriginClient {
         }
         Ok(Some(value))
     }
+}
+
+fn transport_failed(error: impl Into<anyhow::Error>) -> OriginError {
+    failed(error.into().root_cause())
 }
 
 fn failed(cause: impl ToString) -> OriginError {

@@ -9,12 +9,9 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use http::header::{CONTENT_TYPE, USER_AGENT};
 use http::{StatusCode, Uri};
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy::{self, connect::HttpConnector};
-use hyper_util::rt::TokioExecutor;
 use quorate_job_queue_core::api::{Caller, Request};
 use quorate_job_queue_core::delivery::{Delivery, DeliveryResult};
-use quorate_outbound::{Trust, client_config};
+use quorate_outbound::{HttpClient, Trust, client_config};
 use tokio::sync::OnceCell;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -25,12 +22,10 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const PROBLEM: &str = "WebhookFailing";
 
-type Client = legacy::Client<HttpsConnector<HttpConnector>, String>;
-
 struct Sender {
     handle: Arc<Handle>,
     secrets_dir: Option<PathBuf>,
-    client: OnceCell<Client>,
+    client: OnceCell<HttpClient>,
 }
 
 /// Delivers whenever this scheduler leads.
@@ -127,18 +122,9 @@ impl Sender {
             .body(delivery.body.to_string())?;
         let client = self
             .client
-            .get_or_try_init(|| async { new_client() })
+            .get_or_try_init(|| async { HttpClient::new(client_config(Trust::System)?) })
             .await?;
-        let response = timeout(REQUEST_TIMEOUT, client.request(request)).await;
+        let response = timeout(REQUEST_TIMEOUT, client.send(request)).await;
         Ok(response.context("it did not respond in time")??.status())
     }
-}
-
-fn new_client() -> Result<Client> {
-    let connector = HttpsConnectorBuilder::new()
-        .with_tls_config(client_config(Trust::System)?)
-        .https_or_http()
-        .enable_http1()
-        .build();
-    Ok(legacy::Client::builder(TokioExecutor::new()).build(connector))
 }

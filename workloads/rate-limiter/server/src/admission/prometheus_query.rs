@@ -2,16 +2,10 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow, ensure};
-use bytes::Bytes;
-use http::Uri;
-use http_body_util::{BodyExt, Empty, Limited};
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::rt::TokioExecutor;
+use anyhow::{Context, Result, ensure};
+use http::{Request, Uri};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use quorate_outbound::{Trust, client_config};
+use quorate_outbound::{HttpClient, Trust, client_config};
 use quorate_wire::rate_limiter::PrometheusSignal;
 use serde_json::Value;
 use tokio::time::timeout;
@@ -19,7 +13,7 @@ use tokio::time::timeout;
 const MAX_RESPONSE_BYTES: usize = 4 << 20;
 
 pub struct PrometheusQuery {
-    client: Client<HttpsConnector<HttpConnector>, Empty<Bytes>>,
+    client: HttpClient,
     uri: Uri,
 }
 
@@ -31,12 +25,8 @@ impl PrometheusQuery {
             signal.url.trim_end_matches('/')
         );
         let tls = client_config(Trust::System.for_url(&signal.url))?;
-        let connector = HttpsConnectorBuilder::new()
-            .with_tls_config(tls)
-            .https_or_http()
-            .enable_http1();
         Ok(Self {
-            client: Client::builder(TokioExecutor::new()).build(connector.build()),
+            client: HttpClient::new(tls)?,
             uri: uri.parse().context("prometheus.url")?,
         })
     }
@@ -44,15 +34,14 @@ impl PrometheusQuery {
     /// Returns the largest value of the result.
     pub async fn run(&self, limit: Duration) -> Result<f64> {
         let exchange = async {
-            let (head, body) = self.client.get(self.uri.clone()).await?.into_parts();
+            let request = Request::get(&self.uri).body("")?;
+            let response = self.client.fetch(request, MAX_RESPONSE_BYTES).await?;
+            let status = response.status();
             ensure!(
-                head.status.is_success(),
-                "the status is {}: check prometheus.url and prometheus.query",
-                head.status
+                status.is_success(),
+                "the status is {status}: check prometheus.url and prometheus.query"
             );
-            let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await;
-            let body = body.map_err(|error| anyhow!("reading the response: {error}"))?;
-            largest_value(&serde_json::from_slice(&body.to_bytes())?)
+            largest_value(&serde_json::from_slice(response.body())?)
                 .context("the result has no finite value: prometheus.query must return a scalar or an instant vector")
         };
         timeout(limit, exchange)
