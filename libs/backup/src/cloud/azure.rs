@@ -9,8 +9,11 @@ use object_store::azure::{
 };
 use quorate_wire::AzureContainer;
 
-use super::rotation::{Provider, rotating};
-use super::{ClientSettings, StoreCredentials, check_url};
+use super::credentials::StoreCredentials;
+use super::endpoint::check_url;
+use super::provider::Provider;
+use super::rotation::rotating;
+use super::settings::ClientSettings;
 
 const KEY: &str = "AZURE_STORAGE_ACCOUNT_KEY";
 const SAS: &str = "AZURE_STORAGE_SAS_TOKEN";

@@ -4,8 +4,11 @@ use anyhow::{Context, Result};
 use object_store::gcp::{GcpCredential, GoogleCloudStorage, GoogleCloudStorageBuilder};
 use quorate_wire::GcsBucket;
 
-use super::rotation::{Provider, rotating};
-use super::{ClientSettings, StoreCredentials, check_url};
+use super::credentials::StoreCredentials;
+use super::endpoint::check_url;
+use super::provider::Provider;
+use super::rotation::rotating;
+use super::settings::ClientSettings;
 
 const KEY: &str = "GOOGLE_SERVICE_ACCOUNT_KEY";
 

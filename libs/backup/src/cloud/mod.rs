@@ -7,85 +7,29 @@
 mod azure;
 mod content_md5;
 mod credentials;
+mod endpoint;
 #[cfg(test)]
 mod fake;
 mod gcs;
+mod provider;
 mod renewal;
 mod rotation;
 mod s3;
+mod settings;
 #[cfg(test)]
 mod tests;
 mod transport;
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::time::Duration;
 
-use anyhow::{Result, bail, ensure};
-use object_store::{ObjectStore, RetryConfig};
-use quorate_outbound::{Outbound, Proxies, Trust, client_config};
-use quorate_wire::{BackupLocation, is_store_endpoint};
+use anyhow::{Result, bail};
+use object_store::ObjectStore;
+use quorate_outbound::{Outbound, Trust, client_config};
+use quorate_wire::BackupLocation;
 
 pub use credentials::StoreCredentials;
-use transport::Transport;
-
-/// Enough to fill the retry time at the shortest backoff, which is 100 ms.
-const MAX_RETRIES: usize = 1200;
-
-#[derive(Clone, Copy)]
-pub(crate) struct Timeouts {
-    /// How long a request may transfer nothing before it is retried.
-    pub stall: Duration,
-    /// How long a request is retried.
-    pub retry: Duration,
-    /// How long a Secret's keys are used before it is read again.
-    pub secret: Duration,
-}
-
-impl Timeouts {
-    pub const DEFAULT: Self = Self {
-        stall: Duration::from_secs(30),
-        retry: Duration::from_secs(120),
-        secret: Duration::from_secs(30),
-    };
-}
-
-/// What the clients of a store and of its identity service share.
-#[derive(Clone)]
-struct ClientSettings {
-    outbound: Outbound,
-    timeouts: Timeouts,
-    uses_identity: bool,
-    /// Whether the store may have rejected the credentials.
-    is_rejected: Arc<AtomicBool>,
-}
-
-impl ClientSettings {
-    fn store_transport(&self) -> Transport {
-        self.transport().reporting_to(self.is_rejected.clone())
-    }
-
-    fn transport(&self) -> Transport {
-        Transport::new(self.outbound.clone(), self.timeouts.stall)
-    }
-
-    /// For an identity service on the node. A proxy would ask its own node, or see the token.
-    fn direct_transport(&self) -> Transport {
-        let outbound = Outbound {
-            tls: self.outbound.tls.clone(),
-            proxies: Proxies::default(),
-        };
-        Transport::new(outbound, self.timeouts.stall)
-    }
-
-    fn retry(&self) -> RetryConfig {
-        RetryConfig {
-            max_retries: MAX_RETRIES,
-            retry_timeout: self.timeouts.retry,
-            ..RetryConfig::default()
-        }
-    }
-}
+use settings::ClientSettings;
+pub(crate) use settings::Timeouts;
 
 /// Checks the settings, without a request.
 pub(crate) fn connect(
@@ -112,13 +56,4 @@ pub(crate) fn connect(
         (None, None, Some(it)) => Arc::new(azure::connect(it, credentials, &settings)?),
         _ => bail!("the location needs exactly one of s3, gcs and azure"),
     })
-}
-
-/// `object_store` panics when it signs an invalid URL.
-fn check_url(endpoint: &str, bucket: &str) -> Result<()> {
-    ensure!(
-        !bucket.is_empty() && is_store_endpoint(&format!("{endpoint}/{bucket}")),
-        "the store's endpoint, region or bucket is invalid; an endpoint is like https://store.example.com:9000"
-    );
-    Ok(())
 }

@@ -13,7 +13,7 @@ use object_store::CredentialProvider;
 use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
 
-use super::rotation::{Provider, credential_error};
+use super::provider::{Provider, credential_error};
 
 /// How long a request waits for a renewal, and the least time between two failed or forced ones.
 pub(super) const RENEWAL_INTERVAL: Duration = Duration::from_secs(5);

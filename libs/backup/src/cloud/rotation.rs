@@ -8,10 +8,10 @@ use anyhow::Result;
 use object_store::CredentialProvider;
 use tokio::sync::Mutex;
 
+use super::credentials::StoreCredentials;
+use super::provider::{Provider, credential_error};
 use super::renewal::{RENEWAL_INTERVAL, Renewing};
-use super::{ClientSettings, StoreCredentials};
-
-pub(super) type Provider<T> = Arc<dyn CredentialProvider<Credential = T>>;
+use super::settings::ClientSettings;
 
 /// A provider that calls `build` again whenever the Secret has changed, or the store has rejected
 /// the token of a workload identity.
@@ -98,12 +98,5 @@ where
     async fn get_credential(&self) -> object_store::Result<Arc<T>> {
         let provider = self.current().await.map_err(credential_error)?;
         provider.get_credential().await
-    }
-}
-
-pub(super) fn credential_error(error: anyhow::Error) -> object_store::Error {
-    object_store::Error::Generic {
-        store: "credentials",
-        source: format!("{error:#}").into(),
     }
 }

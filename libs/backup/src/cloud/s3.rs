@@ -8,8 +8,11 @@ use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key, Aws
 use quorate_wire::S3Bucket;
 
 use super::content_md5::ContentMd5;
-use super::rotation::{Provider, rotating};
-use super::{ClientSettings, StoreCredentials, check_url};
+use super::credentials::StoreCredentials;
+use super::endpoint::check_url;
+use super::provider::Provider;
+use super::rotation::rotating;
+use super::settings::ClientSettings;
 
 pub(super) fn connect(
     bucket: &S3Bucket,
