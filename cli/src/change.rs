@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use quorate_local::{Applied, Difference, ResourceType, Writers};
+use quorate_plan::CONFIRM_DELETION;
 use quorate_resource_client::{ClientError, Query, ResourceClient, validate_new};
 use serde_json::Value;
 
@@ -15,8 +16,6 @@ use crate::selection::queries;
 
 /// How long a deletion may take before a notice is printed.
 const SLOW_DELETE_NOTICE: Duration = Duration::from_secs(3);
-/// Its value is the resource's name. On Kubernetes, an admission policy requires it.
-const CONFIRM_DELETION: &str = "quorate.dev/confirm-deletion";
 
 /// `client` may be `None` only for a client dry run.
 pub(crate) async fn apply(client: Option<&ResourceClient>, args: &ApplyArgs) -> anyhow::Result<()> {

@@ -4,6 +4,7 @@
 
 mod action;
 mod analysis_run;
+mod annotations;
 mod binding;
 mod common;
 mod dead_members;
@@ -48,6 +49,7 @@ mod warnings;
 
 pub use action::*;
 pub use analysis_run::{AnalysisRun, Argo, INSTANCE_ID, analysis_run};
+pub use annotations::{CONFIRM_DELETION, USER_ANNOTATIONS};
 pub use binding::{Binding, BindingSpec, BoundClient, Login, Servers};
 pub use common::check::{Checked, Invalid, is_dns_subdomain};
 pub use common::claim_owner::ADOPT_CLAIMS;

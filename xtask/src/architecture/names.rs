@@ -42,6 +42,8 @@ const REGISTRIES: [&str; 17] = [
 
 /// Paths that are about particular kinds, although they are not in a kind's folder.
 const KIND_SPECIFIC: &[&str] = &[
+    // The list of the users' annotations includes a Cache's.
+    "operator/plan/src/annotations.rs",
     // The import from Redis also fills a GeoStore.
     "cli/src/cache",
     // Only a RaftCluster's rebuild deletes volumes, which the request for consent must say.

@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use anyhow::{Result, ensure};
 use cargo_metadata::Metadata;
 use quorate_api::ConditionType;
-use quorate_plan::Reason;
+use quorate_plan::{Reason, USER_ANNOTATIONS};
 use serde_json::Value;
 use strum::VariantNames;
 
@@ -23,8 +23,9 @@ use crate::shipped::Profile;
 pub const FILE: &str = "docs/reference/surface.txt";
 
 /// The first word of every entry. An empty category means that its extractor is broken.
-const CATEGORIES: [&str; 12] = [
+const CATEGORIES: [&str; 13] = [
     "alert",
+    "annotation",
     "chart",
     "command",
     "condition",
@@ -46,6 +47,11 @@ pub fn text(
 ) -> Result<String> {
     let mut entries = from_generated(generated)?;
     entries.extend(conditions());
+    entries.extend(
+        USER_ANNOTATIONS
+            .iter()
+            .map(|key| format!("annotation {key}")),
+    );
     entries.extend(status::entries());
     // The build ensures that no binary is stale.
     let binaries = Profile::Dev.build(workspace)?;
@@ -54,15 +60,10 @@ pub fn text(
     let root = workspace.workspace_root.as_std_path();
     entries.extend(alerts::of_runbooks(root)?);
     check_categories(&entries)?;
-    let header = format!(
-        "# {notice}
-"
-    );
-    Ok(entries.iter().fold(header, |text, entry| {
-        text + entry
-            + "
-"
-    }))
+    let header = format!("# {notice}\n");
+    Ok(entries
+        .iter()
+        .fold(header, |text, entry| text + entry + "\n"))
 }
 
 fn from_generated(generated: &BTreeMap<PathBuf, String>) -> Result<BTreeSet<String>> {

@@ -6,12 +6,10 @@ use k8s_openapi::api::admissionregistration::v1::{
     ValidatingAdmissionPolicyBinding, ValidatingAdmissionPolicyBindingSpec,
     ValidatingAdmissionPolicySpec, Validation,
 };
-use quorate_plan::Registry;
+use quorate_plan::{CONFIRM_DELETION, Registry};
 
 use super::metadata::cluster_scoped;
 
-/// Its value is the resource's own name, so that a copied file confirms nothing.
-const CONFIRMATION: &str = "quorate.dev/confirm-deletion";
 const POLICY: &str = "quorate-confirm-deletion";
 /// A resource that has turned persistence off keeps no data on its volumes.
 const DELETES_DATA: &str = "oldObject.spec.?storage.retention.whenDeleted.orValue('Retain') == 'Delete' && \
@@ -27,12 +25,12 @@ pub(super) fn policy(kinds: Registry) -> ValidatingAdmissionPolicy {
     // Namespace deletion is exempt: it deletes all volumes anyway, and would otherwise hang forever.
     let confirmed = format!(
         "has(namespaceObject.metadata.deletionTimestamp) || \
-         oldObject.metadata.?annotations[?'{CONFIRMATION}'].orValue('') == oldObject.metadata.name"
+         oldObject.metadata.?annotations[?'{CONFIRM_DELETION}'].orValue('') == oldObject.metadata.name"
     );
     let remedy = format!(
         "'deleting ' + oldObject.metadata.name + ' also deletes its volumes and all their data; to confirm, first run: \
          kubectl annotate --overwrite ' + request.resource.resource + ' ' + oldObject.metadata.name + ' -n ' + request.namespace + \
-         ' {CONFIRMATION}=' + oldObject.metadata.name"
+         ' {CONFIRM_DELETION}=' + oldObject.metadata.name"
     );
     ValidatingAdmissionPolicy {
         metadata: cluster_scoped(POLICY),

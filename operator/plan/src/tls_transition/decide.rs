@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// Annotation of a resource: the phase in which a change stays, for clients that are not bound.
-const HOLD: &str = "quorate.dev/hold-tls-phase";
+pub(crate) const HOLD_TLS_PHASE: &str = "quorate.dev/hold-tls-phase";
 
 /// The first version of the members that has `--client-tls-mode`.
 const CLIENT_MODE_SINCE: [u64; 2] = [0, 7];
@@ -251,7 +251,11 @@ impl Transition<'_> {
             return None;
         }
         let state = self.state();
-        let hold = self.meta.annotations.as_ref().and_then(|it| it.get(HOLD));
+        let hold = self
+            .meta
+            .annotations
+            .as_ref()
+            .and_then(|it| it.get(HOLD_TLS_PHASE));
         let other = if state.phase == Some(Accepting) {
             Switching
         } else {
@@ -259,7 +263,7 @@ impl Transition<'_> {
         };
         // A misspelled phase holds too, rather than locking clients out.
         if let Some(value) = hold.filter(|value| !["", other.as_ref()].contains(&value.as_str())) {
-            return Some(format!("held by the annotation {HOLD}={value}"));
+            return Some(format!("held by the annotation {HOLD_TLS_PHASE}={value}"));
         }
         // Members of other resources reload the bundle, so they report its name instead of its content.
         let digests = [self.stored_bundle(), state.bundle()].map(|it| it.as_deref().map(ca_digest));

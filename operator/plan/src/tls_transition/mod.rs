@@ -20,7 +20,7 @@ mod phases;
 mod secrets;
 mod state;
 
-pub(crate) use decide::Transition;
+pub(crate) use decide::{HOLD_TLS_PHASE, Transition};
 pub use secrets::admin_secret_name;
 pub(crate) use secrets::{bundle, volume};
 pub use state::TlsState;

@@ -1,4 +1,4 @@
-//! Backward compatibility check: lists the Prometheus alerts and recording rules, whose names later releases must keep.
+//! Lists the Prometheus alerts and recording rules.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! Backward compatibility check: lists the commands, flags, environment variables and configuration keys of the shipped binaries,
+//! Lists the commands, flags, environment variables and configuration keys of the shipped binaries,
 //! from their `-h` output.
 //!
 //! Each becomes one line in the list of public names (docs/reference/compatibility.md).

@@ -1,4 +1,4 @@
-//! Backward compatibility check: lists the fields in the JSON schemas of the CRDs and the Helm chart's values.
+//! Lists the fields in the JSON schemas of the CRDs and the Helm chart's values.
 
 use serde_json::Value;
 

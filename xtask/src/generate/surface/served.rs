@@ -1,5 +1,5 @@
-//! Backward compatibility check: lists the HTTP routes and the metrics, as the route tables and
-//! metric registries of the operator and the members report them.
+//! Lists the HTTP routes and the metrics, as the route tables and metric registries of the operator
+//! and the members report them.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! Backward compatibility check: lists the fields and codes of the members' `/status` document.
+//! Lists the fields and codes of the members' `/status` document.
 
 use quorate_wire as wire;
 use schemars::generate::SchemaSettings;
