@@ -89,10 +89,6 @@ async fn server_version(client: Result<Option<ResourceClient>>) -> Result<Option
     }
     match client.version().await {
         Err(ClientError::NotRunning(_)) => Ok(None),
-        Err(ClientError::Refused { code: 404, .. }) => {
-            crate::warn("the running `quorate up` is too old to report its version");
-            Ok(None)
-        }
         version => Ok(Some(version?)),
     }
 }

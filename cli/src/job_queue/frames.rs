@@ -7,14 +7,12 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use http::Method;
 use http_body_util::BodyExt;
 use quorate_kind_clients::job_queue::client::{Client, Response};
-use quorate_net_client::http::status_of;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Stream {
-    #[default]
     Stdout,
     Stderr,
 }
@@ -29,7 +27,7 @@ impl Stream {
 }
 
 /// One stream of one process.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 pub(super) struct Source {
     pub attempt: u32,
     pub rank: u32,
@@ -65,8 +63,6 @@ fn decode_base64<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u8>, 
 /// One response of the log route.
 pub(super) struct FrameReader {
     response: Response,
-    /// The position in the log, if the scheduler is too old for frames and sends plain text.
-    text_offset: Option<u64>,
     chunk: Cursor<Vec<u8>>,
     /// Whether the response has ended without an error.
     pub is_complete: bool,
@@ -74,25 +70,9 @@ pub(super) struct FrameReader {
 
 impl FrameReader {
     pub async fn open(client: &Client, id: u64, offset: u64, follows: bool) -> Result<Self> {
-        let send = async |format: &str| {
-            let path = format!("jobs/{id}/logs?follow={follows}&offset={offset}{format}");
-            client.send(Method::GET, &path, &Value::Null, None).await
-        };
-        let (response, text_offset) = match send("&format=frames").await {
-            Err(error) if status_of(&error) == Some(400) => {
-                let response = send("").await?;
-                let start = response.headers().get("quorate-log-offset");
-                let start = start
-                    .context("the response has no offset")?
-                    .to_str()?
-                    .parse()?;
-                (response, Some(start))
-            }
-            response => (response?, None),
-        };
+        let path = format!("jobs/{id}/logs?follow={follows}&offset={offset}&format=frames");
         Ok(Self {
-            response,
-            text_offset,
+            response: client.send(Method::GET, &path, &Value::Null, None).await?,
             chunk: Cursor::default(),
             is_complete: false,
         })
@@ -113,15 +93,6 @@ impl FrameReader {
                     return Ok(None);
                 }
             };
-            if let Some(offset) = self.text_offset {
-                let end = *self.text_offset.insert(offset + data.len() as u64);
-                return Ok(Some(Frame {
-                    source: Source::default(),
-                    offset,
-                    data,
-                    end,
-                }));
-            }
             self.chunk = Cursor::new(data);
         }
     }

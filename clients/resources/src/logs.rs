@@ -76,7 +76,7 @@ impl ResourceClient {
     }
 }
 
-/// Reads the file directly, because an older `quorate up` would ignore `since` and `previous`.
+/// Reads a local pod's log from its file.
 pub(crate) fn local_log(
     dir: &StateDir,
     namespace: &str,

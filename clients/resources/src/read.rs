@@ -127,7 +127,7 @@ impl ResourceClient {
             .collect())
     }
 
-    /// The version of the API server, such as `{"gitVersion": "v1.2.3"}`. An old `up` answers 404.
+    /// The version of the API server, such as `{"gitVersion": "v1.2.3"}`.
     pub async fn version(&self) -> Result<Value, ClientError> {
         self.request(Method::GET, "/version", None).await
     }

@@ -1,7 +1,7 @@
 //! List and watch, like client-go's reflector.
 //!
 //! A watch resumes from its last resourceVersion, and lists again if that has expired. It polls if
-//! the user may not watch, or if `quorate up` is too old to serve watches.
+//! the user may not watch.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -220,7 +220,7 @@ impl Reflector {
                 Some("ADDED" | "MODIFIED") if matches(&object) => WatchEvent::Applied(object),
                 Some("ADDED" | "MODIFIED" | "DELETED") => WatchEvent::Deleted(object),
                 Some("BOOKMARK") => continue,
-                // An expired version, or the plain list with which an old `up` answers.
+                // The version has expired.
                 _ => return Ok(None),
             };
             let _ = self.updates.send(Ok(Update::Event(event))).await;

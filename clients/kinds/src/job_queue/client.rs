@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::path::Path;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use http::{Method, Request, header};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
@@ -208,22 +208,17 @@ impl Client {
 
     /// The job or workflow with this ID.
     pub async fn find(&self, id: u64) -> Result<Value> {
-        self.try_find(id).await?.with_context(|| {
-            format!("this tenant has no job or workflow {id}; finished ones are deleted beyond limits.maxFinishedJobs")
-        })
-    }
-
-    /// Like [`Client::find`], but `None` if the tenant has no such ID.
-    pub async fn try_find(&self, id: u64) -> Result<Option<Value>> {
         for collection in ["jobs", "workflows"] {
             match self.get(&format!("{collection}/{id}")).await {
                 Err(error) if status_of(&error) == Some(404) => {}
                 // A task's token may read its workflow, but no job.
                 Err(error) if status_of(&error) == Some(403) && collection == "jobs" => {}
-                found => return found.map(Some),
+                found => return found,
             }
         }
-        Ok(None)
+        bail!(
+            "this tenant has no job or workflow {id}; finished ones are deleted beyond limits.maxFinishedJobs"
+        )
     }
 }
 
@@ -245,8 +240,8 @@ fn endpoints_at(urls: &[String]) -> Result<Endpoints> {
     })
 }
 
-/// Whether the scheduler does not know the request's route, as one of an older release would not.
-pub fn is_missing_route(error: &anyhow::Error) -> bool {
+/// Whether the scheduler does not know the request's route, as the previous release may not.
+fn is_missing_route(error: &anyhow::Error) -> bool {
     matches!(error.downcast_ref(), Some(Refusal(problem)) if problem.kind.ends_with("no-such-path"))
 }
 
