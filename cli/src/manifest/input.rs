@@ -6,6 +6,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
+use encoding_rs::{UTF_8, UTF_16BE, UTF_16LE};
 
 const STDIN: &str = "-";
 const EXTENSIONS: [&str; 3] = ["yaml", "yml", "json"];
@@ -61,30 +62,26 @@ pub(crate) fn read(file: &Path, limit: usize) -> io::Result<Vec<u8>> {
 
 /// Decodes UTF-8 or UTF-16, detected as in section 5.2 of YAML 1.2. Every line of the result ends in `\n` alone.
 pub(crate) fn decode(bytes: &[u8]) -> anyhow::Result<String> {
-    let text = match bytes {
+    // A byte order mark overrides this guess.
+    let guess = match bytes {
         [0, 0, ..] | [_, _, 0, 0, ..] => bail!("it is UTF-32 or binary; save it as UTF-8"),
-        [0xff, 0xfe, ..] | [_, 0, ..] => utf16(bytes, u16::from_le_bytes)?,
-        [0xfe, 0xff, ..] | [0, _, ..] => utf16(bytes, u16::from_be_bytes)?,
-        _ => utf8(bytes)?.to_owned(),
+        [_, 0, ..] => UTF_16LE,
+        [0, _, ..] => UTF_16BE,
+        _ => UTF_8,
     };
+    let (text, encoding, is_malformed) = guess.decode(bytes);
+    if is_malformed {
+        let valid = text
+            .chars()
+            .take_while(|it| *it != char::REPLACEMENT_CHARACTER);
+        let line = valid.filter(|it| *it == '\n').count() + 1;
+        bail!(
+            "line {line} is not valid {}; save the file as UTF-8",
+            encoding.name()
+        );
+    }
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
     // Concatenated files have a byte order mark each.
     let text = text.trim_start_matches('\u{feff}');
     Ok(text.replace("\n\u{feff}", "\n"))
-}
-
-fn utf8(bytes: &[u8]) -> anyhow::Result<&str> {
-    str::from_utf8(bytes).map_err(|error| {
-        let line = bytes[..error.valid_up_to()]
-            .split(|it| *it == b'\n')
-            .count();
-        anyhow::anyhow!("line {line} is not valid UTF-8; save the file as UTF-8")
-    })
-}
-
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> anyhow::Result<String> {
-    let (pairs, rest) = bytes.as_chunks();
-    let text = char::decode_utf16(pairs.iter().copied().map(unit)).collect::<Result<String, _>>();
-    let text = text.ok().filter(|_| rest.is_empty());
-    text.context("it starts as UTF-16 but is not valid UTF-16; save it as UTF-8")
 }

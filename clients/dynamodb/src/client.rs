@@ -266,7 +266,7 @@ mod tests {
     #[test]
     fn a_request_for_aws_is_signed_for_the_region_of_its_url() {
         let url = parse_url("https://dynamodb.eu-north-1.amazonaws.example:443").unwrap();
-        let key = crate::credentials::access_key("id", "secret", None).unwrap();
+        let key = crate::access_key::access_key("id", "secret", None).unwrap();
         let request = sign(&url, "Scan", Bytes::new(), &key, "us-east-1").unwrap();
         let header = |name: &str| request.headers()[name].to_str().unwrap();
         assert_eq!(header("host"), "dynamodb.eu-north-1.amazonaws.example");

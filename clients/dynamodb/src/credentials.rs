@@ -9,6 +9,7 @@ use object_store::aws::AwsCredential;
 use serde::Deserialize;
 use tokio::sync::Mutex;
 
+use crate::access_key::access_key;
 use crate::profile::{KeySource, Profile};
 
 /// Covers a request's time in transit, and a clock that differs from AWS's.
@@ -108,23 +109,6 @@ impl Credentials {
         *cached = Some((key.clone(), renew_at));
         Ok(key)
     }
-}
-
-/// Checks a key, because the signer panics on a value that cannot be in a header.
-pub(crate) fn access_key(
-    id: &str,
-    secret: &str,
-    token: Option<&str>,
-) -> Result<Arc<AwsCredential>> {
-    ensure!(
-        !id.contains(char::is_control) && !token.is_some_and(|it| it.contains(char::is_control)),
-        "the AWS access key or session token contains a control character"
-    );
-    Ok(Arc::new(AwsCredential {
-        key_id: id.into(),
-        secret_key: secret.into(),
-        token: token.map(Into::into),
-    }))
 }
 
 async fn run(command: &[String]) -> Result<ProcessOutput> {

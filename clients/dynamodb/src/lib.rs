@@ -4,6 +4,7 @@
 //! Every write is a whole item or a delete, so any step can be repeated after an interruption.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod access_key;
 mod aws_hosts;
 mod checkpoint;
 mod client;
@@ -14,8 +15,8 @@ mod export_files;
 mod fingerprint;
 mod follower;
 mod items;
-mod join;
 mod location;
+mod pair;
 mod profile;
 mod read_limit;
 mod rotation;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use anyhow::{Context, Result, bail, ensure};
 use object_store::aws::AwsCredential;
 
-use crate::credentials::access_key;
+use crate::access_key::access_key;
 
 /// The settings of profiles that sign in or assume a role. The AWS CLI resolves those.
 const CLI_SETTINGS: [&str; 4] = ["role_arn", "sso_session", "sso_start_url", "login_session"];

@@ -6,14 +6,15 @@ use std::path::Path;
 use anyhow::Result;
 use futures::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
+use quorate_disk_join::{Join, RecordFile};
 use serde_json::Value as Json;
 
 use crate::checkpoint::Part;
 use crate::client::Client;
 use crate::fingerprint::{Fingerprint, key_of};
 use crate::items::{self, MAX_BATCH_ITEMS};
-use crate::join::{Pair, PairFile};
 use crate::location::{Location, SourceTable};
+use crate::pair::{Pair, find_unequal};
 
 /// The items that `--overwrite` keeps are no differences, and can be most of a table.
 const MAX_NAMED_KEPT: usize = 10;
@@ -102,22 +103,24 @@ impl<'a> Comparison<'a> {
         parallel: usize,
         folder: &Path,
         read: &Cell<usize>,
-    ) -> Result<(usize, PairFile)> {
-        let file = RefCell::new(PairFile::new(folder)?);
+    ) -> Result<(usize, RecordFile<Pair>)> {
+        // With one partition, the differences of a small table are named in the order of their keys.
+        let join = RefCell::new(Join::new(folder, 1)?);
         let source = self.source.for_each_item(parallel, |item| {
             read.set(read.get() + 1);
             let mut pair = Pair::new(self.key(&item));
             pair.source = Some(self.in_source(item));
-            file.borrow_mut().push(&pair)
+            join.borrow_mut().push(&pair)
         });
         let target = self.target.for_each_item(parallel, |item| {
             let mut pair = Pair::new(self.key(&item));
             pair.target = Some(self.in_target(item));
-            file.borrow_mut().push(&pair)
+            join.borrow_mut().push(&pair)
         });
         tokio::try_join!(source, target)?;
-        let file = file.into_inner();
-        tokio::task::spawn_blocking(|| file.join()).await?
+        let join = join.into_inner();
+        let folder = folder.to_owned();
+        tokio::task::spawn_blocking(move || find_unequal(join, &folder)).await?
     }
 
     /// Names the keys that differ. With the clients of the source and the target, it first reads
@@ -125,7 +128,7 @@ impl<'a> Comparison<'a> {
     pub async fn conclude(
         &self,
         equal: usize,
-        unequal: PairFile,
+        unequal: RecordFile<Pair>,
         clients: Option<(&Client, &Client)>,
     ) -> Result<Tally> {
         let mut tally = Tally {

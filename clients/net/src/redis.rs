@@ -2,7 +2,9 @@
 
 mod cluster;
 mod connection;
+mod reply;
 
 pub use cluster::ClusterClient;
-pub use connection::{Connection, Reply};
+pub use connection::{Connection, encode, read_more};
 pub use quorate_resp::frame::Frame;
+pub use reply::{Reply, ServerError};

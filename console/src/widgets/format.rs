@@ -18,11 +18,9 @@ pub(crate) fn rate(rate: f64) -> String {
 
 /// Unlike [`duration`], it resolves fractions of a millisecond.
 pub(crate) fn latency(seconds: f64) -> String {
-    match seconds {
-        0.0 => "0".into(),
-        ..0.001 => format!("{} µs", rate(seconds * 1e6)),
-        ..1.0 => format!("{} ms", rate(seconds * 1e3)),
-        _ => format!("{} s", rate(seconds)),
+    match std::time::Duration::try_from_secs_f64(seconds) {
+        Ok(latency) if !latency.is_zero() => quorate_durations::precise(latency),
+        _ => "0".into(),
     }
 }
 

@@ -1,18 +1,6 @@
 //! Formatting of numbers and of users' text.
 
-use std::time::Duration;
-
-/// A duration with about three significant digits.
-pub(crate) fn duration(time: Duration) -> String {
-    let seconds = time.as_secs_f64();
-    match time.as_micros() {
-        micros @ ..1_000 => format!("{micros} µs"),
-        1_000..100_000 => format!("{:.1} ms", seconds * 1e3),
-        100_000..1_000_000 => format!("{} ms", time.as_millis()),
-        1_000_000..10_000_000 => format!("{seconds:.2} s"),
-        _ => format!("{seconds:.1} s"),
-    }
-}
+pub(crate) use quorate_durations::precise as duration;
 
 /// A share of requests. It shows 100% only if none is missing.
 pub(crate) fn percent(share: Option<f64>) -> String {

@@ -181,12 +181,8 @@ pub(crate) fn list_names(names: &[&str]) -> String {
     }
 }
 
-/// Formats a duration in the largest suitable unit.
 fn format_duration(seconds: i64) -> String {
-    for (unit, size) in [("days", DAY), ("hours", 3600), ("minutes", 60)] {
-        if seconds >= 2 * size {
-            return format!("{} {unit}", seconds / size);
-        }
-    }
-    format!("{seconds} seconds")
+    quorate_durations::in_words(std::time::Duration::from_secs(
+        seconds.max(0).unsigned_abs(),
+    ))
 }

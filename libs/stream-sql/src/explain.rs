@@ -1,5 +1,7 @@
 //! The text form of a plan.
 
+use quorate_durations::exact as duration;
+
 use crate::connector::{Format, KafkaTable, SinkConnector, SourceConnector};
 use crate::expr::{Expr, ExprKind};
 use crate::function::{AggregateFunction, Function};
@@ -234,20 +236,6 @@ fn topics(table: &KafkaTable) -> String {
         },
         if table.upsert { ", upsert" } else { "" }
     )
-}
-
-fn duration(millis: i64) -> String {
-    let units = [
-        (86_400_000, "d"),
-        (3_600_000, "h"),
-        (60_000, "min"),
-        (1000, "s"),
-    ];
-    let (length, unit) = units
-        .into_iter()
-        .find(|(length, _)| millis != 0 && millis % length == 0)
-        .unwrap_or((1, "ms"));
-    format!("{} {unit}", millis / length)
 }
 
 fn clock(time: Time, name: Names<'_>) -> String {

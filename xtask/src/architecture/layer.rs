@@ -3,11 +3,11 @@
 use std::fmt;
 
 use Layer::{
-    Api, Backup, Certificates, Check, Cli, Client, Console, Core, DryRun, Engine, EtcdProto, Files,
-    Formats, Fuzzer, H2Authority, History, KafkaDriver, Lab, LabPlan, Local, Manager, NetAgent,
-    NetClient, NetPolicy, Outbound, ParserGuard, Plan, Planted, Requirements, ResourceClient, Sans,
-    Server, SharedClient, Shell, Sim, StatefulSetModel, StreamSql, Telemetry, Tooling,
-    TopicConfigs, Wire, Xtask,
+    Api, Backup, Certificates, Check, Cli, Client, Console, Core, DryRun, Durations, Engine,
+    EtcdProto, Files, Formats, Fuzzer, H2Authority, History, KafkaDriver, Lab, LabPlan, Local,
+    Manager, NetAgent, NetClient, NetPolicy, Outbound, ParserGuard, Plan, Planted, Requirements,
+    ResourceClient, Sans, Server, SharedClient, Shell, Sim, StatefulSetModel, StreamSql, Telemetry,
+    Tooling, TopicConfigs, Wire, Xtask,
 };
 
 /// A crate's layer, derived from its folder as in docs/internals/architecture.md.
@@ -63,13 +63,15 @@ pub enum Layer {
     Fuzzer,
     /// `libs/parser-guard`, for any crate.
     ParserGuard,
+    /// `libs/durations`, for any crate.
+    Durations,
     /// `workloads/common/*`, sans-io.
     Sans(String),
     /// `workloads/common/*`, with a runtime, sockets or RocksDB.
     Shell(String),
     /// `workloads/KIND/core`, and its stream operators or DynamoDB API if it has them
     Core(String),
-    /// `workloads/KIND/formats`: the types that its core and the CLI share
+    /// `workloads/KIND/formats`: the types that its core and its clients share
     Formats(String),
     /// `workloads/KIND/files`: the file transfers that its server and the CLI share
     Files(String),
@@ -161,6 +163,7 @@ impl Layer {
             ["tests", "requirements"] => Requirements,
             ["tests", "fuzzer"] => Fuzzer,
             ["libs", "parser-guard"] => ParserGuard,
+            ["libs", "durations"] => Durations,
             ["lab", "history"] => History,
             ["lab", "check"] => Check,
             ["lab", "plan"] => LabPlan,
@@ -179,7 +182,7 @@ impl Layer {
     pub fn may_use(&self, used: &Layer) -> bool {
         match self {
             Xtask => true,
-            _ if matches!(used, Requirements | Fuzzer | ParserGuard) => true,
+            _ if matches!(used, Requirements | Fuzzer | ParserGuard | Durations) => true,
             _ if *used == Planted => self.is_simulated(),
             _ if *used == EtcdProto => matches!(
                 self,
@@ -190,7 +193,7 @@ impl Layer {
             }
             Planted | Wire | StreamSql | TopicConfigs | EtcdProto | H2Authority
             | StatefulSetModel | History | NetPolicy | Outbound | Requirements | Fuzzer
-            | ParserGuard | Formats(_) => false,
+            | ParserGuard | Durations | Formats(_) => false,
             NetAgent => matches!(used, NetPolicy) || reaches(&Telemetry, used),
             Api | Certificates => matches!(used, Wire),
             Backup => matches!(used, Wire | Outbound),
@@ -206,7 +209,7 @@ impl Layer {
             // For its unit tests.
             SharedClient(_) if *used == Lab("tests/testkit".into()) => true,
             SharedClient(_) => {
-                matches!(used, SharedClient(_) | NetClient)
+                matches!(used, SharedClient(_) | NetClient | Formats(_))
                     || reaches(&KafkaDriver, used)
                     || reaches(&ResourceClient, used)
             }
@@ -264,6 +267,7 @@ impl Layer {
             self,
             Sim | Planted
                 | ParserGuard
+                | Durations
                 | EtcdProto
                 | Wire
                 | StreamSql
@@ -323,6 +327,7 @@ impl fmt::Display for Layer {
             Requirements => f.write_str("tests/requirements"),
             Fuzzer => f.write_str("tests/fuzzer"),
             ParserGuard => f.write_str("libs/parser-guard"),
+            Durations => f.write_str("libs/durations"),
             Planted => f.write_str("libs/planted"),
             Sans(name) => write!(f, "workloads/common/{name}, sans-io"),
             Shell(name) => write!(f, "workloads/common/{name}"),

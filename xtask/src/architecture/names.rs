@@ -46,6 +46,7 @@ const KIND_SPECIFIC: &[&str] = &[
     "operator/plan/src/annotations.rs",
     // The import from Redis also fills a GeoStore.
     "cli/src/cache",
+    "clients/redis-import",
     // Only a RaftCluster's rebuild deletes volumes, which the request for consent must say.
     "cli/src/rebuild.rs",
     // Benchmarks with each kind's data and peer.

@@ -4,7 +4,8 @@ use std::collections::HashMap;
 
 use anyhow::{Context, bail};
 
-use super::connection::{Connection, Reply};
+use super::connection::Connection;
+use super::reply::{Reply, ServerError};
 
 /// A cluster client with one connection per member.
 pub struct ClusterClient {
@@ -37,14 +38,8 @@ impl ClusterClient {
             let reply = self.call_at(&address, arguments).await;
             // `MOVED SLOT HOST:PORT`
             let moved = reply.as_ref().err().and_then(|error| {
-                let arguments = error.to_string();
-                Some(
-                    arguments
-                        .strip_prefix("MOVED ")?
-                        .split_once(' ')?
-                        .1
-                        .to_owned(),
-                )
+                let redirect = ServerError::of(error).filter(|it| it.code() == "MOVED")?;
+                Some(redirect.detail().split_once(' ')?.1.to_owned())
             });
             if let Some(to) = moved {
                 self.owners.insert((*key).to_owned(), to);
@@ -105,14 +100,14 @@ mod tests {
         let mut client = ClusterClient::new(vec![here]);
         let list = [
             Reply::Null,
-            Reply::Integer(-7),
-            Reply::Text("ab".to_owned()),
+            Reply::Scalar("-7".into()),
+            Reply::Scalar("ab".into()),
         ];
         let reply = client.call(&["LEASE", "a", "1"]).await.unwrap();
-        assert_eq!(reply, Reply::List(list.to_vec()));
+        assert_eq!(reply, Reply::Array(list.to_vec()));
         assert_eq!(client.owner("a"), Some(&*there));
         let reply = client.call(&["SET", "a", "1"]).await.unwrap();
-        assert_eq!(reply, Reply::Text("OK".to_owned()));
+        assert_eq!(reply, Reply::Scalar("OK".into()));
         assert!(client.call(&["GET", "a"]).await.is_err());
     }
 }

@@ -1,6 +1,6 @@
 //! Counts, sizes and durations as text.
 
-use std::time::Duration;
+pub use quorate_durations::approximate as duration;
 
 /// An integer with thousands separators.
 pub fn count(number: impl ToString) -> String {
@@ -24,16 +24,6 @@ pub fn bytes(size: u64) -> String {
             let scaled = size as f64 / 1024_u64.pow(power) as f64;
             format!("{scaled:.1} {}", UNITS[power as usize])
         }
-    }
-}
-
-pub fn duration(duration: Duration) -> String {
-    match duration.as_secs() {
-        0 => format!("{} ms", duration.as_millis()),
-        1..120 => format!("{:.1} s", duration.as_secs_f64()),
-        seconds @ 120..7_200 => format!("{} min", seconds / 60),
-        seconds @ 7_200..172_800 => format!("{} h", seconds / 3_600),
-        seconds => format!("{} d", seconds / 86_400),
     }
 }
 

@@ -33,7 +33,7 @@ pub(super) async fn show(harness: &Harness) -> anyhow::Result<Vec<Assertion>> {
 async fn primary(harness: &Harness) -> anyhow::Result<Option<String>> {
     for address in members(harness).await? {
         let role = Connection::open(&address).await?.call(&["ROLE"]).await?;
-        if role.list().first().and_then(Reply::text) == Some("master") {
+        if role.items().first().map(Reply::text) == Some("master") {
             return Ok(Some(address));
         }
     }
@@ -61,11 +61,11 @@ async fn detect(harness: &Harness) -> anyhow::Result<Vec<Assertion>> {
         let mut others = Vec::new();
         let seen = harness.wait("HOTKEYS reports the key", async || {
             let hottest = monitor.call(&["HOTKEYS", "1"]).await?;
-            let first = hottest.list().first().map(Reply::list);
+            let first = hottest.items().first().map(Reply::items);
             let Some([found, reads, _]) = first else {
                 return Ok(None);
             };
-            let (found, reads) = (found.text().unwrap_or_default(), reads.integer());
+            let (found, reads) = (found.text(), reads.integer());
             let reads = reads.unwrap_or_default();
             if found != name && found != before {
                 others.push((found.to_owned(), reads));
@@ -79,9 +79,9 @@ async fn detect(harness: &Harness) -> anyhow::Result<Vec<Assertion>> {
         ));
         harness.pause(4).await;
         let hottest = monitor.call(&["HOTKEYS", "3"]).await?;
-        for key in hottest.list() {
-            if let [key, reads, _] = key.list() {
-                let (key, reads) = (key.text().unwrap_or_default(), reads.integer());
+        for key in hottest.items() {
+            if let [key, reads, _] = key.items() {
+                let (key, reads) = (key.text(), reads.integer());
                 harness.say(format!(
                     "    {key:<10} {:>7} reads a second",
                     reads.unwrap_or_default()

@@ -58,8 +58,8 @@ impl SlotMap {
         let response = connection.call(&["CLUSTER", "SLOTS"]).await?;
         let pods = harness.pods();
         let mut slots = vec![String::new(); SLOTS];
-        for range in response.list() {
-            let [first, last, primary, ..] = range.list() else {
+        for range in response.items() {
+            let [first, last, primary, ..] = range.items() else {
                 continue;
             };
             let slot = |end: &Reply| usize::try_from(end.integer()?).ok();
@@ -67,7 +67,7 @@ impl SlotMap {
             let [Some(first), Some(last)] = ends else {
                 continue;
             };
-            let address = primary.list().first().and_then(Reply::text);
+            let address = primary.items().first().map(Reply::text);
             let pod = pods
                 .iter()
                 .find(|pod| pod["status"]["podIP"].as_str() == address);

@@ -142,7 +142,7 @@ async fn get(strategy: Strategy, cache: &mut Connection, source: &Backend) -> an
                 &lease[..3]
             };
             let response = cache.call(description).await?;
-            let [found, turn] = response.list() else {
+            let [found, turn] = response.items() else {
                 anyhow::bail!("LEASE returned {response:?}");
             };
             // A negative number is the time left on another client's lease.

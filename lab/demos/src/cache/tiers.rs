@@ -1,7 +1,7 @@
 //! Cache demo: more data than memory. Evicted values move to the disk tier, and come back when they are read.
 
 use anyhow::Context;
-use quorate_net_client::redis::Connection;
+use quorate_net_client::redis::{Connection, Reply};
 use serde_json::{Value, json};
 
 use super::load::members;
@@ -59,10 +59,10 @@ pub(super) async fn show(harness: &Harness) -> anyhow::Result<Vec<Assertion>> {
             _ => Some(value(number)),
         };
         live += usize::from(expected.is_some());
-        match cache.call(&["GET", &number.to_string()]).await?.text() {
-            None => {}
-            found if found == expected.as_deref() => hits += 1,
-            Some(_) => wrong.push(number.to_string()),
+        match cache.call(&["GET", &number.to_string()]).await? {
+            Reply::Null => {}
+            found if Some(found.text()) == expected.as_deref() => hits += 1,
+            _ => wrong.push(number.to_string()),
         }
     }
     harness.say(format!(
@@ -84,7 +84,7 @@ pub(super) async fn show(harness: &Harness) -> anyhow::Result<Vec<Assertion>> {
 
 async fn report(harness: &Harness, cache: &mut Connection) -> anyhow::Result<()> {
     let info = cache.call(&["INFO"]).await?;
-    let lines = info.text().context("the text of INFO")?.lines();
+    let lines = info.text().lines();
     let figures: Vec<_> = lines
         .filter(|line| line.starts_with("tier_") || line.starts_with("used_memory_human"))
         .collect();

@@ -140,7 +140,7 @@ fn replace_valkey(subject: &Subject, folder: &Path) -> Result<String> {
                 block_on(async {
                     let mut replica = redis::Connection::open(&format!("{host}:6379")).await?;
                     let info = replica.call(&["INFO"]).await?;
-                    let info = info.text().context("INFO is not text")?;
+                    let info = info.text();
                     // Quorate's replica, too, counts as recovered only once its copy is on its disk.
                     let states = ["master_link_status:up", "aof_rewrite_in_progress:0"];
                     ensure!(states.iter().all(|state| info.contains(state)), "{info}");
