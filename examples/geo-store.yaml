@@ -31,8 +31,7 @@ spec:
   #    whenDeleted: Retain
   #    whenScaled: Retain
 
-  # With the default, the cache also uses what is free of the memory request.
-  #cacheSize: 32Mi
+  # Without `cacheSize`, the cache uses what is free of the memory request.
   #maxHintSize: 16Mi
   #requestTimeoutMs: 3000
   #sessionTimeoutMs: 2000

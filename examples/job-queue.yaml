@@ -55,10 +55,8 @@ spec:
 
   # On Kubernetes, commands run in the `image`. The default image has only BusyBox: see docs/kinds/job-queue/operations.md.
 
-  #resources:
-  #  requests:
-  #    cpu: 200m
-  #    memory: 256Mi
+  # Without `requests`, a scheduler requests 200m and 256Mi.
+  #resources: {}
 
   # `backup` and `restoreFrom` are described in docs/operate/backup.md.
 

@@ -36,9 +36,9 @@ spec:
   #  electionTimeoutMs: 1000
   #  heartbeatIntervalMs: 100
 
+  # Without `compactAfterBytes`, the size of the log follows the memory request.
   #snapshots:
   #  compactAfterEntries: 10000
-  #  compactAfterBytes: 67108864
   #  keepEntries: 5000
 
   #limits:

@@ -82,9 +82,9 @@ spec:
   #    cpu: 200m
   #    memory: 256Mi
 
+  # Without `stateCacheBytes`, the block cache follows the memory request.
   #limits:
   #  maxConnections: 1024
-  #  stateCacheBytes: 33554432
   #  stateBufferBytes: 16777216
 
   # Clients use TLS and the generated password in the Secret demo-stp-auth. `quorate connect` supplies both.

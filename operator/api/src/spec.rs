@@ -11,6 +11,7 @@ use crate::common::{
 /// the common ones. After the struct come:
 ///
 /// - `slo_classes = RULE;`: the rule that restricts `slo.classes` to the kind's request classes.
+/// - `resources = TYPE;`: an optional type for `resources`, which dereferences to [`Resources`].
 /// - `wide_column(...);`: any number of printer columns for `-o wide`.
 /// - `describe { ... }`: optional doc comments that replace the descriptions of common fields in the CRD.
 ///
@@ -21,6 +22,7 @@ macro_rules! custom_resource {
         $(#[$($attribute:tt)*])*
         pub struct $spec:ident { $($own:tt)* }
         slo_classes = $slo_classes:ident;
+        $(resources = $resources:ty;)?
         $(wide_column($($column:tt)*);)*
         $(describe { $($(#[doc = $line:literal])+ $field:ident,)+ })?
     ) => {
@@ -60,7 +62,7 @@ macro_rules! custom_resource {
             pub version: Option<String>,
             /// Resource requests and limits of each member.
             #[serde(default)]
-            pub resources: $crate::Resources,
+            pub resources: $crate::first_type!($($resources,)? $crate::Resources),
             /// TLS certificates. By default the operator issues them, and clients must use TLS.
             #[serde(default)]
             #[schemars(transform = $crate::spec::without_default)]
@@ -147,6 +149,15 @@ macro_rules! custom_resource {
     };
 }
 pub use custom_resource;
+
+/// The first of one or two types. It gives a type argument of [`custom_resource!`] a default.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! first_type {
+    ($first:ty $(, $second:ty)?) => {
+        $first
+    };
+}
 
 /// A spec that [`custom_resource!`] declared.
 pub trait KindSpec: serde::Serialize {

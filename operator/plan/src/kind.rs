@@ -51,6 +51,7 @@ use crate::pool::{
 };
 use crate::recorded_spec;
 use crate::slo::{self, AlertSpec, DiskReserve, Indicator, KindPanels, RequestClass, Slo};
+use crate::stored_defaults::{self, FormerDefault};
 use crate::tls_transition::{self, TlsState, Transition};
 use crate::wait;
 use crate::warnings;
@@ -122,6 +123,10 @@ pub trait StatefulKind: Send + Sync + 'static {
     /// States what the absent fields meant in a spec that an operator before 0.7.0 recorded in the
     /// status. `auth` and `tls` are converted afterwards.
     fn convert_recorded_spec(_spec: &mut Value) {}
+    /// The defaults that the API server stored before 0.7.0, and that stood for "not set".
+    fn former_defaults(_spec: &Value) -> Vec<FormerDefault> {
+        Vec::new()
+    }
     /// See [`AnyKind::auth`]. `spec` has its defaults, and `base` is the resource's name with its kind's tag.
     fn auth(spec: &Value, base: &str) -> Value {
         let auth = serde::Deserialize::deserialize(&spec["auth"]).ok();
@@ -336,6 +341,7 @@ impl<K: StatefulKind + ?Sized> Desired<K> {
         if let Some(status) = status {
             for pool in &mut pools {
                 pool.common.owner.read_status(status);
+                pool.stored_defaults.clone_from(&status.stored_defaults);
             }
         }
         let Some(first) = pools.first() else {
@@ -855,11 +861,13 @@ where
         lost_status::restore_record(resource, &Vec::from_iter(objects.stateful_sets.values()));
         overlap::mount::migrate(resource, objects.stateful_sets.values());
         tls_transition::restore(resource, objects.stateful_sets);
+        stored_defaults::migrate(resource, objects.stateful_sets.values(), K::former_defaults);
         recorded_spec::migrate(self, resource);
         K::migrate(resource, objects);
     }
 
     fn validate(&self, resource: &Value, env: &Env) -> Result<Box<dyn AnyDesired>, Rejected> {
+        let resource = &*stored_defaults::without_listed(resource, K::former_defaults);
         let parsed: K::Resource = serde_path_to_error::deserialize(resource)
             .map_err(|error| Rejected::Schema(error.to_string()))?;
         let mut desired = Desired::<K>::of(parsed, env).map_err(Rejected::Invalid)?;

@@ -39,6 +39,7 @@ mod refusal;
 mod registry;
 pub mod slo;
 mod stage;
+mod stored_defaults;
 #[cfg(feature = "testing")]
 pub mod testing;
 mod third_party;
@@ -86,6 +87,7 @@ pub use reference::Reference;
 pub use refusal::Refusal;
 pub use registry::*;
 pub use stage::*;
+pub use stored_defaults::FormerDefault;
 pub use tls_transition::{TlsState, admin_secret_name};
 pub use unstructured::{APPLICATION_TYPES, ObjectType, Unstructured};
 pub use wait::WaitLimit;

@@ -27,10 +27,22 @@ fn is_old(spec: &Value) -> bool {
     spec.is_object() && spec["tls"]["clients"].is_null()
 }
 
+/// Whether an operator before 0.7.0 recorded the spec that the members run.
+pub(crate) fn has_old_record(resource: &Value) -> bool {
+    match applied_spec(resource) {
+        Some(text) => serde_json::from_str(text).is_ok_and(|spec: Value| is_old(&spec)),
+        // The first release recorded only its image.
+        None => resource["status"]["stable"].is_object(),
+    }
+}
+
 /// See [`AnyKind::convert_recorded_spec`].
 pub(crate) fn convert<K: StatefulKind>(spec: &mut Value) {
     if !is_old(spec) {
         return;
+    }
+    for default in K::former_defaults(spec) {
+        default.remove_from(spec);
     }
     K::convert_recorded_spec(spec);
     spec["tls"]["clients"] = json!(if spec["tls"].is_null() {

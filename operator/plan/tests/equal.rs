@@ -85,6 +85,8 @@ fn respelled(schema: &Value, path: &str, value: &Value, rng: &mut Rng) -> Value 
         let empty_value = match property["type"].as_str() {
             // Omitted, these lists mean every source and the default pools. Empty, they mean none.
             Some("array") if name != "remotePeers" && name != "workerPools" => json!([]),
+            // Omitted requests are the default ones.
+            Some("object") if name == "requests" => continue,
             Some("object") if property.get("properties").is_none() => json!({}),
             _ => continue,
         };

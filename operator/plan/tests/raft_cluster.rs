@@ -7,7 +7,7 @@ use quorate_api::Release;
 use quorate_plan::raft_cluster::{POOL, RaftClusters, validate};
 use quorate_plan::{Desired, Env, Object, PoolStage, Stage, Template};
 use quorate_wire::Limit;
-use quorate_wire::raft_cluster::LIMITS;
+use quorate_wire::raft_cluster::{COMPACT_AFTER_BYTES, LIMITS};
 use serde_json::{Value, json};
 
 const UID: &str = "11111111-2222-3333-4444-555555555555";
@@ -208,6 +208,7 @@ fn every_limit_reaches_the_members() {
         let value = limit.default + 1;
         assert_eq!(written(limit, value), Some(value), "{}", limit.field);
     }
+    assert_eq!(written(&COMPACT_AFTER_BYTES, 64 << 20), Some(64 << 20));
 }
 
 #[test]

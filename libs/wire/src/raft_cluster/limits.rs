@@ -10,12 +10,11 @@ const MIB: i64 = 1024 * KIB;
 /// An entry is copied to every member in one message, and held in memory meanwhile.
 const MAX_BODY_BYTES: i64 = 8 * MIB;
 
-/// All limits.
-pub const LIMITS: [Limit; 18] = [
+/// The limits that every configuration file has.
+pub const LIMITS: [Limit; 17] = [
     ELECTION_TIMEOUT_MS,
     HEARTBEAT_INTERVAL_MS,
     COMPACT_AFTER_ENTRIES,
-    COMPACT_AFTER_BYTES,
     KEEP_ENTRIES,
     MAX_KEY_BYTES,
     MAX_VALUE_BYTES,

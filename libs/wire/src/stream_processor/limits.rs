@@ -3,8 +3,8 @@
 
 use crate::{Limit, Unit};
 
-/// The limits in the members' configuration file.
-pub const LIMITS: [Limit; 3] = [MAX_CONNECTIONS, STATE_CACHE_BYTES, STATE_BUFFER_BYTES];
+/// The limits that every configuration file has.
+pub const LIMITS: [Limit; 2] = [MAX_CONNECTIONS, STATE_BUFFER_BYTES];
 
 /// The open connections of the client port.
 pub const MAX_CONNECTIONS: Limit = Limit {
@@ -15,7 +15,7 @@ pub const MAX_CONNECTIONS: Limit = Limit {
     unit: Unit::Count,
 };
 
-/// The size of RocksDB's block cache.
+/// The size of RocksDB's block cache. If it is not set, `default` is the least that it gets.
 pub const STATE_CACHE_BYTES: Limit = Limit {
     field: "limits.stateCacheBytes",
     default: 32 << 20,

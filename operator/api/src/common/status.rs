@@ -124,6 +124,10 @@ pub struct Status {
     /// A label selector for all its pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub selector: Option<String>,
+    /// The fields of the spec that have the default which the API server stored before 0.7.0. Each
+    /// counts as omitted until it is changed or removed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stored_defaults: Vec<String>,
     /// The cluster ID in the claims that it adopted: the UID of the resource that created the data. Absent if it adopted
     /// none; its own UID is the cluster ID then. After a rebuild, it is the new cluster ID.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -167,11 +167,11 @@ custom_resource! {
         /// The backup to start from. It can be set only at creation, and removed once the resource is Ready.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub restore_from: Option<crate::RestoreFrom>,
-        /// Size of each member's read cache. The default is a minimum, and the cache also uses what is free of the memory request. Any other size is exact.
-        #[serde(default = "default_cache_size")]
+        /// Size of each member's read cache. If omitted, the cache has at least 32Mi, and also uses what is free of the memory request.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
         #[schemars(schema_with = "crate::quantity::size_schema")]
         #[x_kube(validation = CACHE_SIZE)]
-        pub cache_size: Quantity,
+        pub cache_size: Option<Quantity>,
         /// Memory of each member for updates that peers have not acknowledged. Beyond it, anti-entropy delivers them.
         #[serde(default = "default_max_hint_size")]
         #[schemars(schema_with = "crate::quantity::size_schema")]
@@ -237,10 +237,6 @@ fn default_regions() -> Vec<GeoStoreRegion> {
 
 fn default_replicas() -> i32 {
     1
-}
-
-fn default_cache_size() -> Quantity {
-    Quantity("32Mi".into())
 }
 
 fn default_max_hint_size() -> Quantity {

@@ -3,6 +3,7 @@
 mod files;
 mod pool;
 mod pricing;
+mod resources;
 mod scheduling;
 mod spec;
 mod status;
@@ -12,6 +13,7 @@ mod webhook;
 pub use files::*;
 pub use pool::*;
 pub use pricing::*;
+pub use resources::*;
 pub use scheduling::*;
 pub use spec::*;
 pub use status::*;

@@ -1,12 +1,13 @@
 //! The worker pools of a JobQueue.
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use schemars::{JsonSchema, Schema};
 use serde::{Deserialize, Serialize};
 
-use crate::Resources;
+use super::JobQueueResources;
 use crate::rules::{Rule, attach};
 
 /// The name of the pool that a sole tenant has by default.
@@ -45,15 +46,15 @@ pub struct JobQueueWorkerPool {
     /// The number of workers up to which the pool grows for pending jobs. Defaults to `minReplicas`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_replicas: Option<i32>,
-    /// What each worker offers to jobs: `cpu`, `memory`, `gpu` and any other name. At its default,
-    /// it follows the requests in the pool's `resources`.
-    #[serde(default = "default_capacity")]
-    #[schemars(schema_with = "crate::quantity::map_schema")]
-    pub capacity: BTreeMap<String, Quantity>,
-    /// Requests and limits of each worker's pod. Defaults to `spec.resources`. CPU and memory
-    /// requests that are missing or at their default follow a `capacity` other than the default.
+    /// What each worker offers to jobs: `cpu`, `memory`, `gpu` and any other name. If omitted, it
+    /// follows the requests in the pool's `resources`. Without those it is 2 CPUs and 2Gi.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub resources: Option<Resources>,
+    #[schemars(schema_with = "crate::quantity::map_schema")]
+    pub capacity: Option<BTreeMap<String, Quantity>>,
+    /// Requests and limits of each worker's pod. Defaults to `spec.resources`. CPU and memory
+    /// requests that are omitted follow `capacity`, if that is set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resources: Option<JobQueueResources>,
     /// Labels for the selectors of jobs.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 16))]
@@ -83,7 +84,7 @@ impl JobQueueWorkerPool {
             name: name.into(),
             min_replicas: default_min_replicas(),
             max_replicas: None,
-            capacity: default_capacity(),
+            capacity: None,
             resources: None,
             labels: BTreeMap::new(),
             taints: BTreeMap::new(),
@@ -91,6 +92,12 @@ impl JobQueueWorkerPool {
             shared: None,
             node_selector: BTreeMap::new(),
         }
+    }
+
+    /// `capacity`, or the default if it is omitted.
+    #[must_use]
+    pub fn capacity_or_default(&self) -> &BTreeMap<String, Quantity> {
+        self.capacity.as_ref().unwrap_or(&DEFAULT_CAPACITY)
     }
 }
 
@@ -102,8 +109,8 @@ fn default_min_replicas() -> i32 {
     2
 }
 
-fn default_capacity() -> BTreeMap<String, Quantity> {
+static DEFAULT_CAPACITY: LazyLock<BTreeMap<String, Quantity>> = LazyLock::new(|| {
     [("cpu", "2"), ("memory", "2Gi")]
         .map(|(name, amount)| (name.into(), Quantity(amount.into())))
         .into()
-}
+});

@@ -115,6 +115,7 @@ custom_resource! {
         pub restore_from: Option<crate::RestoreFrom>,
     }
     slo_classes = SLO_CLASSES;
+    resources = super::JobQueueResources;
     wide_column(name = "Leader", type_ = "string", json_path = ".status.leader");
     wide_column(name = "Backup", type_ = "date", json_path = ".status.backup.lastSuccessTime");
 }

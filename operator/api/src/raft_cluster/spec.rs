@@ -40,7 +40,8 @@ pub const MEMBERS_NOT_NEGATIVE: Rule = (
 pub const STORAGE_FITS_LOG: Rule = (
     "!isQuantity(self.storage.size) || quantity(self.storage.size).compareTo(quantity('512Mi')) < 0 \
      || quantity(self.storage.size).asApproximateFloat() \
-     >= double(self.limits.freeSpaceReserveBytes) + 2.0 * double(self.snapshots.compactAfterBytes)",
+     >= double(self.limits.freeSpaceReserveBytes) \
+     + 2.0 * double(has(self.snapshots.compactAfterBytes) ? self.snapshots.compactAfterBytes : 67108864)",
     "storage.size must hold limits.freeSpaceReserveBytes and twice snapshots.compactAfterBytes (the log and a snapshot), \
      or members would refuse every write: raise the size or lower these settings",
 );
@@ -139,8 +140,10 @@ pub struct RaftClusterTiming {
 pub struct RaftClusterSnapshots {
     /// Number of applied entries that triggers compaction.
     pub compact_after_entries: i64,
-    /// Log size in bytes that triggers compaction.
-    pub compact_after_bytes: i64,
+    /// Log size in bytes that triggers compaction. If omitted, it follows the memory request, up to 64 MiB.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = limits::COMPACT_AFTER_BYTES.min))]
+    pub compact_after_bytes: Option<i64>,
     /// Number of entries kept after compaction, so that a slightly lagging member needs no snapshot.
     pub keep_entries: i64,
 }
@@ -196,7 +199,7 @@ impl Default for RaftClusterSnapshots {
     fn default() -> Self {
         Self {
             compact_after_entries: limits::COMPACT_AFTER_ENTRIES.default,
-            compact_after_bytes: limits::COMPACT_AFTER_BYTES.default,
+            compact_after_bytes: None,
             keep_entries: limits::KEEP_ENTRIES.default,
         }
     }

@@ -208,8 +208,10 @@ pub struct DeadLetter {
 pub struct StreamProcessorLimits {
     /// Maximum number of HTTP connections.
     pub max_connections: i64,
-    /// The size of RocksDB's block cache, in bytes. Left at its default, it grows with the member's memory.
-    pub state_cache_bytes: i64,
+    /// The size of RocksDB's block cache, in bytes. If omitted, it follows the memory request, and is at least 32 MiB.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = limits::STATE_CACHE_BYTES.min))]
+    pub state_cache_bytes: Option<i64>,
     /// The bytes of state changes and output that start a checkpoint before its interval ends.
     pub state_buffer_bytes: i64,
 }
@@ -246,7 +248,7 @@ impl Default for StreamProcessorLimits {
     fn default() -> Self {
         Self {
             max_connections: limits::MAX_CONNECTIONS.default,
-            state_cache_bytes: limits::STATE_CACHE_BYTES.default,
+            state_cache_bytes: None,
             state_buffer_bytes: limits::STATE_BUFFER_BYTES.default,
         }
     }

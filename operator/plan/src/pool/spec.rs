@@ -291,6 +291,8 @@ pub struct Pool {
     pub(crate) is_held: bool,
     /// What the manifest must state before it adopts [unmarked claims](crate::lost_status).
     pub(crate) missing_for_old_claims: Vec<String>,
+    /// The resource's `status.storedDefaults`.
+    pub(crate) stored_defaults: Vec<String>,
 }
 
 impl Deref for Pool {
@@ -329,6 +331,7 @@ impl Pool {
             rollout_plan: None,
             is_held: false,
             missing_for_old_claims: Vec::new(),
+            stored_defaults: Vec::new(),
         }
     }
 

@@ -6,9 +6,11 @@ use quorate_geo_store_core::redis::ScriptLimits;
 use quorate_server_base::client_memory::Limits;
 use quorate_server_base::memory_budget::MemoryBudget;
 
-use crate::settings::{DEFAULT_CACHE_BYTES, MemberSettings};
+use crate::settings::MemberSettings;
 
-/// The default caches get this share, less [`FIXED_BYTES`] and the hints.
+/// The least that the caches get if their size is not set.
+const MIN_DERIVED_CACHE_BYTES: u64 = 32 << 20;
+/// Caches without a set size get this share, less [`FIXED_BYTES`] and the hints.
 const CACHE_PERCENT: u8 = 50;
 /// The memtables and the driver's queues.
 const FIXED_BYTES: u64 = 48 << 20;
@@ -50,18 +52,21 @@ impl MemorySizes {
         Self::within(budget, settings.cache_bytes, settings.max_hint_bytes)
     }
 
-    fn within(bytes: u64, mut cache_bytes: u64, hint_bytes: u64) -> Self {
+    fn within(bytes: u64, exact_cache_bytes: Option<u64>, hint_bytes: u64) -> Self {
         // The operator adds a larger cache to the request, so it is not there to be shared.
-        let budget = MemoryBudget::new(
-            bytes.saturating_sub(cache_bytes.saturating_sub(DEFAULT_CACHE_BYTES)),
-        );
-        // The API server stores the default in every resource, so that value means "not set".
-        let mut max_resident_bytes = 0;
-        if cache_bytes == DEFAULT_CACHE_BYTES {
-            max_resident_bytes = bytes / 100 * MAX_RESIDENT_PERCENT;
-            let share = budget.share(CACHE_PERCENT) as u64;
-            cache_bytes = cache_bytes.max(share.saturating_sub(FIXED_BYTES + hint_bytes));
-        }
+        let added = exact_cache_bytes.map_or(0, |it| it.saturating_sub(MIN_DERIVED_CACHE_BYTES));
+        let budget = MemoryBudget::new(bytes.saturating_sub(added));
+        let (cache_bytes, max_resident_bytes) = match exact_cache_bytes {
+            Some(exact) => (exact, 0),
+            None => {
+                let share = budget.share(CACHE_PERCENT) as u64;
+                let spare = share.saturating_sub(FIXED_BYTES + hint_bytes);
+                (
+                    spare.max(MIN_DERIVED_CACHE_BYTES),
+                    bytes / 100 * MAX_RESIDENT_PERCENT,
+                )
+            }
+        };
         let change_log_bytes = budget.share(CHANGE_LOG_PERCENT) as u64;
         let least = ScriptLimits::MIN;
         Self {
@@ -117,52 +122,60 @@ impl MemorySizes {
 mod tests {
     use super::*;
 
+    /// The arguments are in MiB.
+    fn sizes(budget: u64, cache: Option<u64>, hints: u64) -> MemorySizes {
+        MemorySizes::within(budget << 20, cache.map(|it| it << 20), hints << 20)
+    }
+
     #[test]
-    fn the_default_read_cache_borrows_free_memory_and_returns_it() {
+    fn a_read_cache_without_a_size_borrows_free_memory_and_returns_it() {
         // In MiB: `cacheSize`, the write-back cache and the rest of the process; then the limit.
-        for ([cache, write_back, other], expected) in [
-            ([32, 0, 60], 144),
-            ([32, 20, 180], 24),
-            ([32, 0, 250], 21),
-            ([32, 21, 250], 0),
-            ([24, 6, 60], 10),
+        for (cache, [write_back, other], expected) in [
+            (None, [0, 60], 144),
+            (None, [20, 180], 24),
+            (None, [0, 250], 21),
+            (None, [21, 250], 0),
+            (Some(32), [0, 60], 21),
+            (Some(24), [6, 60], 10),
         ] {
-            let sizes = MemorySizes::within(256 << 20, cache << 20, 16 << 20);
+            let sizes = sizes(256, cache, 16);
             let limit = sizes.read_cache_bytes(write_back << 20, other << 20);
-            assert_eq!(limit >> 20, expected, "{cache} {write_back} {other}");
+            assert_eq!(limit >> 20, expected, "{cache:?} {write_back} {other}");
         }
     }
 
     #[test]
-    fn the_default_block_cache_grows_with_the_store_up_to_a_bound() {
+    fn a_block_cache_without_a_size_grows_with_the_store_up_to_a_bound() {
         // In MiB: `cacheSize` and the store, of 1 KiB rows; then the limit.
-        for ([cache, stored], expected) in [
-            ([32, 100], 10),
-            ([32, 2000], 23),
-            ([32, 50_000], 34),
-            ([24, 50_000], 8),
+        for (cache, stored, expected) in [
+            (None, 100, 10),
+            (None, 2000, 23),
+            (None, 50_000, 34),
+            (Some(32), 50_000, 10),
+            (Some(24), 50_000, 8),
         ] {
-            let sizes = MemorySizes::within(256 << 20, cache << 20, 16 << 20);
+            let sizes = sizes(256, cache, 16);
             let limit = sizes.block_cache_bytes(stored << 10, stored << 20);
-            assert_eq!(limit >> 20, expected, "{cache} {stored}");
+            assert_eq!(limit >> 20, expected, "{cache:?} {stored}");
         }
     }
 
     #[test]
-    fn only_the_default_cache_grows_and_only_with_spare_memory() {
+    fn only_a_cache_without_a_size_grows_and_only_with_spare_memory() {
         // In MiB: the budget, `cacheSize` and `maxHintSize`; then the cache and the change log.
-        for ([budget, cache, hints], expected) in [
-            ([128, 32, 16], [32, 4]),
-            ([256, 32, 16], [32, 4]),
-            ([1024, 32, 16], [415, 19]),
-            ([4096, 32, 16], [1951, 64]),
-            ([1024, 32, 800], [32, 19]),
-            ([4096, 8, 16], [8, 64]),
-            ([1232, 1024, 16], [1024, 4]),
+        for (budget, cache, hints, expected) in [
+            (128, None, 16, [32, 4]),
+            (256, None, 16, [32, 4]),
+            (1024, None, 16, [415, 19]),
+            (4096, None, 16, [1951, 64]),
+            (1024, None, 800, [32, 19]),
+            (4096, Some(8), 16, [8, 64]),
+            (8192, Some(32), 16, [32, 64]),
+            (1232, Some(1024), 16, [1024, 4]),
         ] {
-            let sizes = MemorySizes::within(budget << 20, cache << 20, hints << 20);
+            let sizes = sizes(budget, cache, hints);
             let found = [sizes.cache_bytes >> 20, sizes.change_log_bytes >> 20];
-            assert_eq!(found, expected, "{budget} {cache} {hints}");
+            assert_eq!(found, expected, "{budget} {cache:?} {hints}");
         }
     }
 }

@@ -10,9 +10,6 @@ use quorate_server_base::config::{ConfigErrors, Settings};
 use quorate_wire::group_limits::FREE_SPACE_RESERVE_BYTES;
 use serde::Serialize;
 
-/// The size of the caches that stands for a share of the memory budget.
-pub const DEFAULT_CACHE_BYTES: u64 = 32 << 20;
-
 /// The member's settings: identity, listeners, storage and replication.
 #[derive(Clone, Debug, clap::Args, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -59,9 +56,9 @@ pub struct MemberSettings {
     #[arg(long, action = clap::ArgAction::Set, default_value_t = false)]
     pub single_winner: bool,
 
-    /// Size of the read caches in bytes; with the default they also use what is free of the memory budget
-    #[arg(long, default_value_t = DEFAULT_CACHE_BYTES)]
-    pub cache_bytes: u64,
+    /// Size of the read caches in bytes; if not set, they get at least 32 MiB and what is free of the memory budget
+    #[arg(long)]
+    pub cache_bytes: Option<u64>,
     /// Time in milliseconds that a request waits for other replicas
     #[arg(long, default_value_t = 3000)]
     pub request_timeout_ms: u64,
@@ -125,8 +122,10 @@ impl Settings for MemberSettings {
         if let Some(error) = self.store_id.as_deref().and_then(name_error) {
             errors.add("store_id", error);
         }
-        for (id, value, min, max) in [
-            ("cache_bytes", self.cache_bytes, 1 << 20, 1 << 40),
+        let cache = self
+            .cache_bytes
+            .map(|bytes| ("cache_bytes", bytes, 1 << 20, 1 << 40));
+        for (id, value, min, max) in cache.into_iter().chain([
             ("request_timeout_ms", self.request_timeout_ms, 10, 60_000),
             ("session_timeout_ms", self.session_timeout_ms, 10, 60_000),
             ("max_hint_bytes", self.max_hint_bytes, 1 << 20, 4 << 30),
@@ -138,7 +137,7 @@ impl Settings for MemberSettings {
                 3_600_000,
             ),
             ("max_connections", self.max_connections as u64, 1, 1 << 20),
-        ] {
+        ]) {
             if !(min..=max).contains(&value) {
                 errors.add(id, format_args!("must be {min} to {max}"));
             }

@@ -16,8 +16,6 @@ use serde::Serialize;
 
 use crate::memory::MemoryShares;
 
-const DEFAULT_CACHE_BYTES: usize = 64 << 20;
-
 /// The member's settings: identity, listeners, tables, ranges and limits.
 #[derive(Clone, Debug, clap::Args, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -95,9 +93,9 @@ pub struct MemberSettings {
     /// Maximum number of pending client requests per port
     #[arg(long, default_value_t = limits::MAX_PENDING_REQUESTS.default as usize)]
     pub max_pending_requests: usize,
-    /// Size in bytes of RocksDB's block cache; the default value stands for a share of the memory budget
-    #[arg(long, default_value_t = DEFAULT_CACHE_BYTES)]
-    pub cache_bytes: usize,
+    /// Size in bytes of RocksDB's block cache; if not set, it gets a share of the memory budget
+    #[arg(long)]
+    pub cache_bytes: Option<usize>,
     /// Free disk space in bytes below which writes are refused
     #[arg(long, default_value_t = FREE_SPACE_RESERVE_BYTES.default as u64)]
     pub free_space_reserve_bytes: u64,
@@ -110,8 +108,8 @@ impl MemberSettings {
 
     pub(crate) fn memory(&self) -> MemoryShares {
         let mut shares = MemoryShares::new(self.common.memory_budget());
-        if self.cache_bytes != DEFAULT_CACHE_BYTES {
-            shares.block_cache = self.cache_bytes;
+        if let Some(bytes) = self.cache_bytes {
+            shares.block_cache = bytes;
         }
         shares
     }
@@ -194,7 +192,7 @@ impl Settings for MemberSettings {
         if ![1, 3, 5].contains(&self.replication_factor) {
             errors.add("replication_factor", "must be 1, 3 or 5");
         }
-        if self.cache_bytes < 1 << 20 {
+        if self.cache_bytes.is_some_and(|bytes| bytes < 1 << 20) {
             errors.add("cache_bytes", "must be at least 1048576");
         }
         if self.password_file.is_some() != self.access_keys_dir.is_some() {
@@ -244,6 +242,7 @@ mod tests {
         assert!(small.block_cache <= 64 << 20 && small.raft_logs <= 48 << 20);
         assert!(large.block_cache > 200 << 20 && large.raft_logs > 128 << 20);
         assert_eq!(memory("--cache-bytes=2097152").block_cache, 2 << 20);
+        assert_eq!(memory("--cache-bytes=67108864").block_cache, 64 << 20);
     }
 
     #[test]

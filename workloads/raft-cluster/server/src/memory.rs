@@ -70,13 +70,9 @@ impl MemoryPlan {
         (2 * self.clients.requests).max(MIN_PENDING_COMMAND_BYTES)
     }
 
-    /// The log size that triggers compaction. The default yields to the budget; any other setting does not.
-    pub fn compact_after_bytes(&self, setting: u64) -> u64 {
-        if setting == COMPACT_AFTER_BYTES.default as u64 {
-            setting.min(self.log as u64)
-        } else {
-            setting
-        }
+    /// The log size that triggers compaction. Without a setting it follows the budget.
+    pub fn compact_after_bytes(&self, setting: Option<u64>) -> u64 {
+        setting.unwrap_or((self.log as u64).min(COMPACT_AFTER_BYTES.default as u64))
     }
 }
 
@@ -96,11 +92,12 @@ mod tests {
     }
 
     #[test]
-    fn only_the_default_log_size_yields_to_the_budget() {
+    fn the_log_size_follows_the_budget_unless_it_is_set() {
         let small = MemoryPlan::new(MemoryBudget::default());
-        assert_eq!(small.compact_after_bytes(64 << 20) >> 20, 23);
-        assert_eq!(small.compact_after_bytes(100 << 20), 100 << 20);
+        assert_eq!(small.compact_after_bytes(None) >> 20, 23);
+        assert_eq!(small.compact_after_bytes(Some(64 << 20)), 64 << 20);
+        assert_eq!(small.compact_after_bytes(Some(100 << 20)), 100 << 20);
         let large = MemoryPlan::new(MemoryBudget::new(1 << 30));
-        assert_eq!(large.compact_after_bytes(64 << 20), 64 << 20);
+        assert_eq!(large.compact_after_bytes(None), 64 << 20);
     }
 }

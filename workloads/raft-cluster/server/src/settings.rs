@@ -62,9 +62,9 @@ pub struct MemberSettings {
     /// Number of entries that triggers log compaction
     #[arg(long, default_value_t = limits::COMPACT_AFTER_ENTRIES.default as u64)]
     pub compact_after_entries: u64,
-    /// Log size in bytes that triggers log compaction; a small memory budget lowers the default
-    #[arg(long, default_value_t = limits::COMPACT_AFTER_BYTES.default as u64)]
-    pub compact_after_bytes: u64,
+    /// Log size in bytes that triggers log compaction; if not set, it follows the memory budget, up to 64 MiB
+    #[arg(long)]
+    pub compact_after_bytes: Option<u64>,
     /// Number of entries kept after compaction, so that slow followers can catch up without a snapshot
     #[arg(long, default_value_t = limits::KEEP_ENTRIES.default as u64)]
     pub keep_entries: u64,
@@ -194,6 +194,13 @@ impl Settings for MemberSettings {
             if !limit.range().contains(&value) {
                 errors.add(id, limit.requirement());
             }
+        }
+        let limit = limits::COMPACT_AFTER_BYTES;
+        if self
+            .compact_after_bytes
+            .is_some_and(|it| !limit.range().contains(&it))
+        {
+            errors.add("compact_after_bytes", limit.requirement());
         }
         self.common.check(&ports, errors);
         self.common.check_peer_address(errors);

@@ -67,9 +67,9 @@ pub struct MemberSettings {
     /// Maximum number of client connections
     #[arg(long, default_value_t = limits::MAX_CONNECTIONS.default as usize)]
     pub max_connections: usize,
-    /// Size in bytes of RocksDB's block cache; left at its default, it grows with the memory budget
-    #[arg(long, default_value_t = limits::STATE_CACHE_BYTES.default as usize)]
-    pub state_cache_bytes: usize,
+    /// Size in bytes of RocksDB's block cache; if not set, it follows the memory budget, and is at least 32 MiB
+    #[arg(long)]
+    pub state_cache_bytes: Option<usize>,
     /// Bytes of state changes and output that start a checkpoint early
     #[arg(long, default_value_t = limits::STATE_BUFFER_BYTES.default as usize)]
     pub state_buffer_bytes: usize,
@@ -96,8 +96,8 @@ impl MemberSettings {
     /// Half of what the state buffers leave of the share for state, unless a field sets it. The other
     /// half leaves room for the allocator and for the page cache.
     pub(crate) fn block_cache_bytes(&self) -> usize {
-        if self.state_cache_bytes != limits::STATE_CACHE_BYTES.default as usize {
-            return self.state_cache_bytes;
+        if let Some(bytes) = self.state_cache_bytes {
+            return bytes;
         }
         let reserved = FIXED_BYTES + STATE_BUFFERS * self.state_buffer_bytes;
         let remainder = self
@@ -105,7 +105,7 @@ impl MemberSettings {
             .memory_budget()
             .share(72)
             .saturating_sub(reserved);
-        self.state_cache_bytes.max(remainder / 2)
+        (remainder / 2).max(limits::STATE_CACHE_BYTES.default as usize)
     }
 
     /// The pool's name and this member's ordinal.
@@ -126,6 +126,13 @@ impl Settings for MemberSettings {
         self.common.check(&ports, errors);
         self.common.check_peer_address(errors);
         check_limits(self, &limits::LIMITS, &[], errors);
+        let limit = limits::STATE_CACHE_BYTES;
+        if self
+            .state_cache_bytes
+            .is_some_and(|it| !limit.range().contains(&(it as u64)))
+        {
+            errors.add("state_cache_bytes", limit.requirement());
+        }
         if self.pool_and_ordinal().is_none()
             || !self.common.peer_address.starts_with(&self.common.name)
         {
@@ -188,10 +195,15 @@ mod tests {
 
     #[test]
     fn the_block_cache_follows_the_budget_unless_it_is_set() {
-        for (budget, set, expected) in [(128, 32, 32), (256, 32, 32), (1024, 32, 293), (1024, 8, 8)]
-        {
+        for (budget, set, expected) in [
+            (128, None, 32),
+            (256, None, 32),
+            (1024, None, 293),
+            (1024, Some(32), 32),
+            (1024, Some(8), 8),
+        ] {
             let mut settings = load(&format!("--memory-budget-bytes={}", budget << 20)).unwrap();
-            settings.state_cache_bytes = set << 20;
+            settings.state_cache_bytes = set.map(|it: usize| it << 20);
             assert_eq!(settings.block_cache_bytes() >> 20, expected);
         }
     }

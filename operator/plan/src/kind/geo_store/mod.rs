@@ -70,6 +70,11 @@ impl StatefulKind for GeoStores {
         isolation::convert_recorded_spec(spec);
     }
 
+    fn former_defaults(_: &Value) -> Vec<crate::FormerDefault> {
+        let path = "cacheSize";
+        vec![crate::FormerDefault::new(path, Value::from("32Mi"))]
+    }
+
     fn validate(resource: &GeoStore, env: &Env) -> Result<ValidGeoStore, Vec<Invalid>> {
         validate(resource, env)
     }

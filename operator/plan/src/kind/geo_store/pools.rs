@@ -100,7 +100,9 @@ fn config(valid: &ValidGeoStore, region: &Region) -> String {
     if let Some(store_id) = &spec.store_id {
         let _ = writeln!(file, "storeId: \"{store_id}\"");
     }
-    let _ = writeln!(file, "cacheBytes: {}", valid.cache_bytes);
+    if let Some(bytes) = valid.cache_bytes {
+        let _ = writeln!(file, "cacheBytes: {bytes}");
+    }
     let _ = writeln!(file, "maxHintBytes: {}", valid.max_hint_bytes);
     let _ = writeln!(file, "requestTimeoutMs: {}", spec.request_timeout_ms);
     let _ = writeln!(file, "sessionTimeoutMs: {}", spec.session_timeout_ms);

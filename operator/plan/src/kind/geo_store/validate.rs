@@ -24,7 +24,7 @@ pub struct ValidGeoStore {
     pub(super) regions: Vec<Region>,
     pub(super) bootstrap: bool,
     pub(super) allows_migration: bool,
-    pub(super) cache_bytes: u128,
+    pub(super) cache_bytes: Option<u128>,
     pub(super) max_hint_bytes: u128,
     /// For the members' DNS names.
     pub(super) env: Env,
@@ -35,6 +35,8 @@ pub(super) static RULES: Rules<GeoStore> = Rules::new(&["/spec/cacheSize", "/spe
 
 /// A member's memory besides its cache and hints: write buffers, connections and the program.
 const BASE_MEMORY: u128 = 192 * MIB;
+/// The least cache of a member without `cacheSize`.
+const MIN_DERIVED_CACHE: u128 = 32 * MIB;
 /// Explains a member's peak memory in an error message.
 const MEMORY_BREAKDOWN: &str = "cacheSize, maxHintSize and 192Mi";
 
@@ -53,9 +55,11 @@ pub fn validate(resource: &GeoStore, env: &Env) -> Result<ValidGeoStore, Vec<Inv
     if let Some(service) = &spec.member_service {
         errors.annotations("spec.memberService.annotations", &service.annotations);
     }
-    let [cache_bytes, max_hint_bytes] =
-        [&spec.cache_size, &spec.max_hint_size].map(|size| quantity::whole(size).unwrap_or(0));
-    let needed = (cache_bytes + max_hint_bytes).div_ceil(MIB) * MIB + BASE_MEMORY;
+    let bytes = |size| quantity::whole(size).unwrap_or(0);
+    let cache_bytes = spec.cache_size.as_ref().map(bytes);
+    let max_hint_bytes = bytes(&spec.max_hint_size);
+    let needed = (cache_bytes.unwrap_or(MIN_DERIVED_CACHE) + max_hint_bytes).div_ceil(MIB) * MIB
+        + BASE_MEMORY;
     let resources = with_memory(
         &spec.resources,
         needed,

@@ -83,6 +83,10 @@ impl StatefulKind for JobQueues {
         isolation::convert_recorded_spec(spec);
     }
 
+    fn former_defaults(spec: &Value) -> Vec<crate::FormerDefault> {
+        sizing::former_defaults(spec)
+    }
+
     fn validate(resource: &JobQueue, env: &Env) -> Result<ValidJobQueue, Vec<Invalid>> {
         validate(resource, env)
     }

@@ -97,7 +97,11 @@ fn maps<'a>(spec: &'a JobQueueSpec) -> Vec<ResourceMap<'a>> {
     for (at, pool) in spec.worker_pools.iter().flatten().enumerate() {
         let path = format!("spec.workerPools[{at}]");
         let owner = format!("pools/{}", pool.name);
-        add(&path, &owner, &[(Capacity, "capacity", &pool.capacity)]);
+        add(
+            &path,
+            &owner,
+            &[(Capacity, "capacity", pool.capacity_or_default())],
+        );
         if let Some(resources) = &pool.resources {
             add(&path, &owner, &pod(resources));
         }

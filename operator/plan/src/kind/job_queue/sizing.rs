@@ -1,50 +1,50 @@
 //! Matches what a worker pool offers to jobs with what its pods request.
 //!
-//! The API server fills in the defaults of both, so a value at its default counts as missing. If
-//! both are missing, both stay: the default capacity would not fit small nodes as a request, and
-//! the default request would fit no job as a capacity.
+//! An omitted one follows the other. If both are omitted, each has its default: the default capacity
+//! would not fit small nodes as a request, and the default request would fit no job as a capacity.
 
+use quorate_api::job_queue::JobQueueResources;
 use quorate_api::{JobQueue, JobQueueWorkerPool, Resources, quantity};
 use quorate_wire::job_queue::{Amounts, CPU, MEMORY};
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::constants::CAPACITY_VARIABLE;
-use crate::StoredObjects;
 use crate::common::canonical;
 use crate::common::owner::component;
+use crate::lost_status::is_marked;
+use crate::{FormerDefault, StoredObjects};
 
 /// The pool with the missing one of `capacity` and `resources` derived from the other. `shared` is
 /// `spec.resources`.
-pub(super) fn derive(written: &JobQueueWorkerPool, shared: &Resources) -> JobQueueWorkerPool {
-    let has_capacity = capacity(written) != capacity(&JobQueueWorkerPool::named(""));
-    let mut resources = written.resources.as_ref().unwrap_or(shared).clone();
-    let requests = canonical::resources(&resources).requests;
-    let defaults = Resources::default().requests;
-    let has_requests = defaults
-        .iter()
-        .any(|(name, amount)| requests.get(name) != Some(amount));
+pub(super) fn derive(
+    written: &JobQueueWorkerPool,
+    shared: &JobQueueResources,
+) -> JobQueueWorkerPool {
+    let stated = written.resources.as_ref().unwrap_or(shared);
+    let requests = canonical::resources(stated).requests;
+    let mut resources = Resources::clone(stated);
     let mut pool = written.clone();
     for name in [CPU, MEMORY] {
         match (
-            requests.get(name).filter(|_| has_requests),
-            written.capacity.get(name),
+            requests.get(name).filter(|_| stated.has_requests()),
+            written.capacity.as_ref().map(|it| it.get(name)),
         ) {
             // `spec.resources` is sized for the schedulers, so it gives no capacity.
-            (Some(request), _)
-                if !has_capacity
-                    && written.resources.is_some()
-                    && quantity::nanos(request) > Some(0) =>
+            (Some(request), None)
+                if written.resources.is_some() && quantity::nanos(request) > Some(0) =>
             {
-                pool.capacity.insert(name.into(), request.clone());
+                let default = || written.capacity_or_default().clone();
+                let capacity = pool.capacity.get_or_insert_with(default);
+                capacity.insert(name.into(), request.clone());
             }
-            (None, Some(offer)) if has_capacity && quantity::nanos(offer) > Some(0) => {
-                let limit = resources.limits.get(name);
+            (None, Some(Some(offer))) if quantity::nanos(offer) > Some(0) => {
+                let limit = stated.limits.get(name);
                 let limit = limit.filter(|limit| quantity::nanos(limit) < quantity::nanos(offer));
                 resources
                     .requests
                     .insert(name.into(), limit.unwrap_or(offer).clone());
-                pool.resources = Some(resources.clone());
+                pool.resources = Some(resources.clone().into());
             }
             _ => {}
         }
@@ -52,10 +52,28 @@ pub(super) fn derive(written: &JobQueueWorkerPool, shared: &Resources) -> JobQue
     pool
 }
 
+/// See [`crate::StatefulKind::former_defaults`].
+pub(super) fn former_defaults(spec: &Value) -> Vec<FormerDefault> {
+    let requests = || json!({ CPU: "200m", MEMORY: "256Mi" });
+    let mut defaults = vec![FormerDefault::new("resources.requests", requests())];
+    let pools = spec["workerPools"].as_array().into_iter().flatten();
+    for (index, pool) in pools.enumerate() {
+        let name = pool["name"].as_str().unwrap_or_default();
+        let of_pool =
+            |path, value| FormerDefault::in_entry("workerPools", index, name, path, value);
+        defaults.push(of_pool("capacity", json!({ CPU: "2", MEMORY: "2Gi" })));
+        defaults.push(of_pool("resources.requests", requests()));
+    }
+    defaults
+}
+
 /// A warning if the pool offers more than its pods request.
 pub(super) fn overcommit(pool: &JobQueueWorkerPool, resources: &Resources) -> Option<String> {
     let excess = [CPU, MEMORY].into_iter().filter_map(|name| {
-        let (offer, request) = (pool.capacity.get(name)?, resources.requests.get(name));
+        let (offer, request) = (
+            pool.capacity_or_default().get(name)?,
+            resources.requests.get(name),
+        );
         let is_more = quantity::nanos(offer)? > request.and_then(quantity::nanos).unwrap_or(0);
         let request = request.map_or("0", |request| &request.0);
         is_more.then(|| format!("{name} {} but requests {request}", offer.0))
@@ -80,9 +98,13 @@ pub(super) fn mark_legacy_pools(resource: &mut Value, objects: StoredObjects<'_>
         let resources = pool.resources.as_ref().unwrap_or(&spec.resources);
         Some((capacity(pool)?, canonical::resources(resources).requests))
     };
-    let live_size = |pool: &str| {
+    let live_size = |pool: &str, is_restored: bool| {
         let mut sets = objects.stateful_sets.values();
         let set = sets.find(|set| component(&set.metadata) == Some(pool))?;
+        // Since 0.7.0 a pool can also have such a size because an earlier spec stated it.
+        if is_marked(&set.metadata) && !is_restored {
+            return None;
+        }
         let containers = &set.spec.as_ref()?.template.spec.as_ref()?.containers;
         containers.iter().find_map(|container| {
             let variable = container
@@ -102,13 +124,15 @@ pub(super) fn mark_legacy_pools(resource: &mut Value, objects: StoredObjects<'_>
         .pointer_mut("/status/workerPools")
         .and_then(Value::as_array_mut);
     for status in recorded.into_iter().flatten() {
+        // The entry of a lost status has only its name.
+        let is_restored = status.as_object().is_some_and(|it| it.len() == 1);
         if let Some(pool) = spec
             .worker_pools
             .iter()
             .flatten()
             .find(|pool| status["name"] == pool.name)
             && size(pool) != size(&derive(pool, &spec.resources))
-            && size(pool) == live_size(&pool.name)
+            && size(pool) == live_size(&pool.name, is_restored)
         {
             status["legacySizing"] = true.into();
         }
@@ -116,7 +140,7 @@ pub(super) fn mark_legacy_pools(resource: &mut Value, objects: StoredObjects<'_>
 }
 
 fn capacity(pool: &JobQueueWorkerPool) -> Option<Amounts> {
-    let pairs = pool.capacity.iter();
+    let pairs = pool.capacity_or_default().iter();
     Amounts::parse(pairs.map(|(name, amount)| (name.as_str(), amount.0.as_str()))).ok()
 }
 
@@ -129,6 +153,26 @@ mod tests {
         for (fields, offered, requested, warns) in [
             ("", "2", "200m", true),
             ("capacity: {cpu: 1, memory: 1Gi}", "1", "1", false),
+            // A stated value is obeyed although it equals the default.
+            ("capacity: {cpu: 2, memory: 2Gi}", "2", "2", false),
+            (
+                "resources: {requests: {cpu: 200m, memory: 256Mi}}",
+                "200m",
+                "200m",
+                false,
+            ),
+            (
+                "capacity: {cpu: 4}, resources: {requests: {cpu: 200m, memory: 256Mi}}",
+                "4",
+                "200m",
+                true,
+            ),
+            (
+                "capacity: {cpu: 2, memory: 2Gi}, resources: {requests: {cpu: 8, memory: 8Gi}}",
+                "2",
+                "8",
+                false,
+            ),
             (
                 "resources: {requests: {cpu: 8, memory: 1Gi}}",
                 "8",
@@ -161,11 +205,18 @@ mod tests {
             ),
         ] {
             let written = serde_saphyr::from_str(&format!("{{name: a, {fields}}}")).unwrap();
-            let pool = derive(&written, &Resources::default());
+            let pool = derive(&written, &JobQueueResources::default());
             let resources = pool.resources.clone().unwrap_or_default();
-            assert_eq!(pool.capacity[CPU].0, offered, "{fields}");
+            assert_eq!(pool.capacity_or_default()[CPU].0, offered, "{fields}");
             assert_eq!(resources.requests[CPU].0, requested, "{fields}");
             assert_eq!(overcommit(&pool, &resources).is_some(), warns, "{fields}");
         }
+    }
+
+    #[test]
+    fn stated_requests_of_the_spec_apply_to_a_pool_with_a_capacity() {
+        let written = serde_saphyr::from_str("{name: a, capacity: {cpu: 4, memory: 4Gi}}").unwrap();
+        let pool = derive(&written, &Resources::default().into());
+        assert_eq!(pool.resources, None);
     }
 }

@@ -234,7 +234,7 @@ fn worker_pool(at: usize, spec: &JobQueueWorkerPool, errors: &mut ValidationErro
     errors.labels(&field("labels"), &spec.labels);
     errors.labels(&field("taints"), &spec.taints);
     errors.labels(&field("nodeSelector"), &spec.node_selector);
-    let capacity = amounts(field("capacity"), &spec.capacity, errors);
+    let capacity = amounts(field("capacity"), spec.capacity_or_default(), errors);
     if !capacity.get(GPU).is_multiple_of(1000) || capacity.get(GPU) > 1000 * MAX_GPUS as u64 {
         errors.add(
             field("capacity"),

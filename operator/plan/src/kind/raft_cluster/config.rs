@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use quorate_wire::raft_cluster::LIMITS;
+use quorate_wire::raft_cluster::{COMPACT_AFTER_BYTES, LIMITS};
 use serde_json::json;
 
 use super::ValidRaftCluster;
@@ -55,6 +55,9 @@ pub(super) fn lines(valid: &ValidRaftCluster) -> String {
         let _ = writeln!(file, "{key}: {number}");
         file
     });
+    if let Some(bytes) = valid.snapshots.compact_after_bytes {
+        let _ = writeln!(file, "{}: {bytes}", COMPACT_AFTER_BYTES.key());
+    }
     if !valid.is_legacy {
         for (key, _, patterns) in callers(valid) {
             let _ = writeln!(file, "{key}: \"{patterns}\"");

@@ -58,6 +58,11 @@ impl StatefulKind for RaftClusters {
         legacy::detect(resource, objects);
     }
 
+    fn former_defaults(_: &Value) -> Vec<crate::FormerDefault> {
+        let path = "snapshots.compactAfterBytes";
+        vec![crate::FormerDefault::new(path, Value::from(64 << 20))]
+    }
+
     fn validate(resource: &RaftCluster, env: &Env) -> Result<ValidRaftCluster, Vec<Invalid>> {
         validate(resource, env)
     }

@@ -141,6 +141,11 @@ impl StatefulKind for StreamProcessors {
         late_rows::convert_recorded_spec(spec);
     }
 
+    fn former_defaults(_: &Value) -> Vec<crate::FormerDefault> {
+        let path = "limits.stateCacheBytes";
+        vec![crate::FormerDefault::new(path, Value::from(32 << 20))]
+    }
+
     fn pools(valid: &ValidStreamProcessor) -> Vec<Pool> {
         let owner = &valid.common.owner;
         let mut config = format!(
@@ -152,6 +157,9 @@ impl StatefulKind for StreamProcessors {
         let numbers = json!(*valid.limits);
         for limit in wire::LIMITS {
             let _ = writeln!(config, "{}: {}", limit.key(), numbers[limit.key()]);
+        }
+        if let Some(bytes) = valid.limits.state_cache_bytes {
+            let _ = writeln!(config, "{}: {bytes}", wire::STATE_CACHE_BYTES.key());
         }
         let program = Program {
             binary: Self::BINARY,

@@ -164,8 +164,12 @@ fn job(resource: &StreamProcessor, env: &Env) -> Job {
 
 /// A member holds the open epoch, and the previous one together with its encoded file.
 fn required_memory(limits: &StreamProcessorLimits) -> u128 {
-    let [cache, buffer] = [limits.state_cache_bytes, limits.state_buffer_bytes]
-        .map(|it| u128::from(it.unsigned_abs()));
+    let least = quorate_wire::stream_processor::STATE_CACHE_BYTES.default;
+    let [cache, buffer] = [
+        limits.state_cache_bytes.unwrap_or(least),
+        limits.state_buffer_bytes,
+    ]
+    .map(|it| u128::from(it.unsigned_abs()));
     (cache + 4 * buffer).div_ceil(MIB) * MIB + 128 * MIB
 }
 

@@ -22,6 +22,7 @@ use crate::common::owner::{CONFIG_HASH, IMAGE, OWNER_UID, matching};
 use crate::common::{inherited, pods, storage};
 use crate::lost_status::DEFAULTS;
 use crate::pool::{Audience, Pool, VOLUME};
+use crate::stored_defaults::STORED_DEFAULTS;
 use crate::{Env, Platform, PoolStage, Template, overlap, tls_transition};
 
 const DATA: &str = "/var/lib/quorate";
@@ -52,6 +53,10 @@ pub(crate) fn stateful_set(pool: &Pool, stage: &PoolStage, env: &Env) -> Statefu
         pool.tls_state.annotations().unwrap_or_default(),
     );
     inherited::annotate(&mut metadata, [(DEFAULTS.0.into(), DEFAULTS.1.into())]);
+    if !pool.stored_defaults.is_empty() {
+        let fields = pool.stored_defaults.join(",");
+        inherited::annotate(&mut metadata, [(STORED_DEFAULTS.into(), fields)]);
+    }
     StatefulSet {
         metadata,
         spec: Some(StatefulSetSpec {
