@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_wire::Problem;
+use quorate_wire::{PROBLEM_BASE, Problem};
 
 /// Why a call to a member failed.
 ///
@@ -68,6 +68,13 @@ impl Error {
             Error::Refused { problem, .. } => Some(problem),
             _ => None,
         }
+    }
+
+    /// Whether the member refused because its disk is full.
+    #[must_use]
+    pub fn is_disk_full(&self) -> bool {
+        self.problem()
+            .is_some_and(|it| it.kind.strip_prefix(PROBLEM_BASE) == Some("disk-full"))
     }
 }
 

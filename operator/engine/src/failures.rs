@@ -7,9 +7,11 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
 use jiff::Timestamp;
+use quorate_api::{ConditionType, condition};
 use quorate_plan::Event;
 use serde_json::Value;
 
+use crate::failure_conditions::stored_conditions;
 use crate::host::HostError;
 
 /// How long an operation must keep failing before it is reported, unless it was denied.
@@ -122,8 +124,8 @@ pub(crate) struct Failures {
     last_change: Option<Timestamp>,
     /// The generation at the end of the last reconcile. `None` before the first.
     generation: Option<i64>,
-    /// During the first reconcile: the stored `Degraded` condition, as text.
-    inherited: String,
+    /// During the first reconcile: the reason of the stored `Degraded` condition.
+    inherited_reason: Option<String>,
 }
 
 impl Failures {
@@ -137,17 +139,17 @@ impl Failures {
         if self.generation.is_some() {
             return;
         }
-        let conditions = resource["status"]["conditions"].as_array();
-        let mut conditions = conditions.into_iter().flatten();
-        let degraded = conditions.find(|it| it["type"] == "Degraded" && it["status"] == "True");
-        self.inherited = degraded.map(Value::to_string).unwrap_or_default();
+        let conditions = stored_conditions(resource);
+        let degraded =
+            condition(&conditions, ConditionType::Degraded).filter(|it| it.status == "True");
+        self.inherited_reason = degraded.map(|it| it.reason.clone());
     }
 
     /// Forgets the failures of operations that are no longer needed.
     pub fn end_reconcile(&mut self, resource: &Value, now: Timestamp) {
         let generation = resource["metadata"]["generation"].as_i64().unwrap_or(0);
         let is_edited = self.generation.replace(generation) != Some(generation);
-        self.inherited.clear();
+        self.inherited_reason = None;
         let reconcile = self.reconcile;
         self.all.retain_mut(|failure| {
             if failure.wanted_in == reconcile || failure.operation == Operation::Reconcile {
@@ -221,7 +223,7 @@ impl Failures {
             self.all.push(Failure {
                 operation,
                 error: error.clone(),
-                is_reported: self.inherited.contains(error.reason().name()),
+                is_reported: self.inherited_reason.as_deref() == Some(error.reason().name()),
                 since: now,
                 retry_at: now,
                 input: None,

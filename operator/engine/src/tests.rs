@@ -156,6 +156,7 @@ impl AnyDesired for Deletes {
         };
         Decision {
             wait_limit: quorate_plan::WaitLimit::Short,
+            remaining_work: None,
             stage: None,
             actions: Vec::from_iter(is_due.then_some(action)),
             analysis: None,

@@ -152,6 +152,7 @@ pub(crate) fn poll_member(members: &Arc<Members>, key: &ObjectKey, pod: &Pod) ->
             }
             record(result.map_err(|error| match error {
                 Error::TimedOut { .. } => StatusResponse::TIMED_OUT.to_owned(),
+                error if error.is_disk_full() => StatusResponse::DISK_FULL.to_owned(),
                 error => error.to_string(),
             }));
             members.wait_for_next_poll().await;

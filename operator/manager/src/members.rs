@@ -41,6 +41,7 @@ impl Target {
         let at = Timestamp::now();
         let (status, missed) = match self.connection.status(timeout).await {
             Err(Error::TimedOut { .. }) => (Err(StatusResponse::TIMED_OUT.into()), self.missed + 1),
+            Err(error) if error.is_disk_full() => (Err(StatusResponse::DISK_FULL.into()), 0),
             result => (result.map_err(|error| error.to_string()), 0),
         };
         self.missed = missed;

@@ -32,6 +32,8 @@ pub struct Decision<S> {
     pub requeue_after: Duration,
     /// How long a resource that is not Ready may go without progress.
     pub wait_limit: WaitLimit,
+    /// How much of the awaited work is left, if a phase counts it.
+    pub remaining_work: Option<u64>,
 }
 
 /// An action that a safety check refused.
@@ -99,6 +101,7 @@ impl<S> Decision<S> {
             status: status(self.status),
             requeue_after: self.requeue_after,
             wait_limit: self.wait_limit,
+            remaining_work: self.remaining_work,
         }
     }
 }

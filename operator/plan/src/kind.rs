@@ -445,7 +445,7 @@ impl<K: StatefulKind + ?Sized> Desired<K> {
     ) {
         let due = self.pools.first().and_then(|it| it.backup.config.due);
         let backup = status.backup().and_then(|it| it.as_ref()).zip(due);
-        let backup = backup.and_then(|(it, due)| warnings::failing_backup(it, due, stored));
+        let backup = backup.and_then(|(it, due)| warnings::failing_backup(it, due));
         let all = [
             self.hold.as_ref().map(Hold::warning),
             warnings::missing_object(observed),

@@ -107,6 +107,9 @@ impl StatusResponse {
     pub const TIMED_OUT: &str =
         "the status request timed out; the member is overloaded, hung or partitioned";
 
+    /// The error of a member that refuses the request with the problem type `disk-full`.
+    pub const DISK_FULL: &str = quorate_wire::WAITING_FOR_SPACE;
+
     /// Whether decisions ignore it because of its age.
     pub fn is_stale(&self, now: Timestamp) -> bool {
         now.duration_since(self.at).unsigned_abs() > MAX_STATUS_AGE

@@ -104,11 +104,7 @@ fn pending_since(service: &Service) -> Option<Timestamp> {
 }
 
 /// The error of the backup that has been due since `due` (in Unix seconds), once a retry has failed too.
-pub(crate) fn failing_backup(
-    status: &BackupStatus,
-    due: i64,
-    stored: &[Condition],
-) -> Option<ReasonMessage> {
+pub(crate) fn failing_backup(status: &BackupStatus, due: i64) -> Option<ReasonMessage> {
     let is_retry =
         |start: &Time| start.0.as_second() >= due.saturating_add(BACKUP_RETRY_DELAY.as_secs());
     let retry = status.scheduled.as_ref();
@@ -116,12 +112,7 @@ pub(crate) fn failing_backup(
     let error = match &retry.error {
         Some(error) => error.as_str(),
         None if retry.completion_time.is_some() => return None,
-        // While the next attempt runs, only the condition has the last error.
-        None => {
-            let reported = condition(stored, ConditionType::Degraded)?;
-            let (_, error) = reported.message.split_once(BACKUP_FAILS)?;
-            first_part(first_part(error, CAUSE_SEPARATOR), WARNING_SEPARATOR)
-        }
+        None => status.previous_error.as_deref()?,
     };
     Some((Reason::BACKUP_FAILED, format!("{BACKUP_FAILS}{error}")))
 }

@@ -281,7 +281,10 @@ fn upgrade(roles: [&str; 2], change: impl FnOnce(&mut StatusResponse)) -> (bool,
     for (ordinal, role) in [5, 4].into_iter().zip(roles) {
         let response = observed.members.get_mut(&format!("{SET}-{ordinal}"));
         let status = response.unwrap().status.as_mut().unwrap();
-        status.kind_status.as_mut().unwrap()["role"] = json!(format!("{role} of 2"));
+        let own = status.kind_status.as_mut().unwrap();
+        // As a member of 0.6.0 reports it.
+        own["role"] = json!(format!("{role} of 2"));
+        own["keys"] = json!(u8::from(role == "Unknown"));
     }
     change(observed.members.get_mut(&format!("{SET}-4")).unwrap());
     let decision = Caches::decide(&desired, &observed, now());
@@ -300,6 +303,12 @@ fn an_upgrade_does_not_count_a_silent_member_as_a_copy() {
         assert!(message.contains("copy of shard 2"), "{message}");
         assert!(message.contains("no response from demo-che-4"), "{message}");
     }
+}
+
+#[test]
+fn an_upgrade_does_not_restart_a_member_with_keys_of_an_unknown_shard() {
+    let (granted, message) = upgrade(["Unknown", "Replica"], |_| {});
+    assert!(!granted && message.contains("names no shard"), "{message}");
 }
 
 #[test]

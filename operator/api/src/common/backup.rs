@@ -109,6 +109,9 @@ pub struct BackupStatus {
     /// The latest scheduled backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scheduled: Option<BackupOperation>,
+    /// Why the attempt before `scheduled` failed, until a backup succeeds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous_error: Option<String>,
     /// The latest operation that the annotation `quorate.dev/backup` requested.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub requested: Option<BackupOperation>,

@@ -6,7 +6,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The identity and the losses of the data that no Raft group stores.
+/// The identity and the losses of a resource's data.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DataStatus {
@@ -16,6 +16,9 @@ pub struct DataStatus {
     /// The latest loss of data, until `quorate backup release` acknowledges it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reset: Option<DataReset>,
+    /// Whether every member of the Raft group has lost its volume.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub group_lost: bool,
     /// The latest loss of each shard that has had one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub shard_losses: Vec<ShardLoss>,

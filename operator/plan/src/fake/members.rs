@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use fastrand::Rng;
+use quorate_wire::cache::{CacheMemberStatus, ShardAssignment};
 use quorate_wire::{
     ConfigurationStatus, ConfiguredMember, GroupRequest, GroupStatus, MemberState, MemberStatus,
     Role, STATUS_VERSION, Suffrage,
@@ -41,8 +42,8 @@ pub struct FakeMembers {
     running: BTreeMap<String, Process>,
     /// The disks, by any unique key.
     disks: BTreeMap<String, Disk>,
-    /// The `own.role` that each observed pod reported. The rest of `own` is the leader's for all members.
-    roles: BTreeMap<String, Value>,
+    /// The shard that each observed pod of a Cache reported. The rest of `own` is the leader's for all members.
+    assignments: BTreeMap<String, ShardAssignment>,
 }
 
 impl FakeMembers {
@@ -68,7 +69,7 @@ impl FakeMembers {
             group: FakeGroup::in_namespace(namespace),
             running: BTreeMap::new(),
             disks: BTreeMap::new(),
-            roles: BTreeMap::new(),
+            assignments: BTreeMap::new(),
         }
     }
 
@@ -184,8 +185,8 @@ impl FakeMembers {
                 .collect(),
         };
         self.running.insert(pod.to_owned(), process);
-        if let Some(role) = status.kind_status.as_ref().and_then(|own| own.get("role")) {
-            self.roles.insert(pod.to_owned(), role.clone());
+        if let Some(assignment) = shard_assignment(status) {
+            self.assignments.insert(pod.to_owned(), assignment);
         }
         let known = &mut self.status_template.feature_level;
         *known = status.feature_level.max(*known);
@@ -277,10 +278,12 @@ impl FakeMembers {
         let mut own = self.status_template.kind_status.clone();
         if let Some(Value::Object(own)) = &mut own {
             own.extend(process.key_status.clone());
-            match self.roles.get(pod) {
-                Some(role) => own.insert("role".to_owned(), role.clone()),
-                None => own.remove("role"),
-            };
+            if !self.assignments.is_empty() {
+                // A pod that was not observed is idle.
+                let assignment = self.assignments.get(pod).copied().unwrap_or_default();
+                own.insert("assignment".to_owned(), serde_json::json!(assignment));
+                own.insert("role".to_owned(), assignment.to_string().into());
+            }
         }
         Some(MemberStatus {
             kind_status: own,
@@ -453,6 +456,12 @@ pub fn healthy_group(members: Vec<ConfiguredMember>) -> GroupStatus {
             members,
         },
     }
+}
+
+fn shard_assignment(status: &MemberStatus) -> Option<ShardAssignment> {
+    let own: CacheMemberStatus =
+        serde::Deserialize::deserialize(status.kind_status.as_ref()?).ok()?;
+    own.shard_assignment()
 }
 
 #[cfg(test)]

@@ -64,7 +64,8 @@ impl Drain {
                 count => Step::waits(
                     Reason::SCALING,
                     format!("{count} {units} are being reassigned"),
-                ),
+                )
+                .with_remaining(count),
             };
         }
         let all_respond = (0..stay).all(|ordinal| view.member(ordinal).status.is_some());

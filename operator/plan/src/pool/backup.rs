@@ -176,6 +176,7 @@ impl<'a> Backups<'a> {
                 .collect();
             if !is_verification(operation) {
                 status.last_success_time = Some(operation.start_time.clone());
+                status.previous_error = None;
                 status.retention_error = reports.iter().find_map(|it| it.retention_error.clone());
                 events.extend(status.retention_error.clone().map(|message| Event {
                     warning: true,
@@ -278,7 +279,9 @@ impl<'a> Backups<'a> {
             && failed_at.is_none_or(|at| self.now >= at.0 + RETRY_DELAY)
             && !members.is_empty()
         {
-            status.scheduled = Some(operation("create".into()));
+            if let Some(last) = status.scheduled.replace(operation("create".into())) {
+                status.previous_error = last.error;
+            }
         }
     }
 

@@ -7,7 +7,7 @@ use quorate_api::{
 };
 use quorate_wire::{
     BAD_CERTIFICATES, DISK_FULL, DISK_SLOW, DISK_STALLED, EXPIRED_CERTIFICATES, MemberState,
-    RECOVERY_STALLED, RESTORE_FAILED, WAITING_FOR_SPACE,
+    RECOVERY_STALLED, RESTORE_FAILED,
 };
 
 use super::availability::{Unconfirmed, unresponsive_members};
@@ -24,7 +24,7 @@ use super::step::{Reason, ReasonMessage, Step};
 use super::stuck;
 use super::view::{View, is_synced};
 use super::volumes;
-use crate::{Applied, Event, Invalid, Objects, Refusal};
+use crate::{Applied, Event, Invalid, Objects, Refusal, StatusResponse};
 
 /// Updates the status fields common to all kinds. Returns a warning event if the resource has become degraded.
 pub fn update_status(
@@ -402,12 +402,12 @@ fn bad_disk(view: &View<'_>) -> Option<ReasonMessage> {
 
 fn waiting_for_space(view: &View<'_>) -> Option<ReasonMessage> {
     let mut members = view.members.values();
-    let member = members.find(|it| {
-        it.status_error
-            .is_some_and(|why| why.contains(WAITING_FOR_SPACE))
-    })?;
+    let member = members.find(|it| it.status_error == Some(StatusResponse::DISK_FULL))?;
     let name = view.pod_name(member.ordinal);
-    Some((Reason::DISK_FULL, format!("{name}: {WAITING_FOR_SPACE}")))
+    Some((
+        Reason::DISK_FULL,
+        format!("{name}: {}", StatusResponse::DISK_FULL),
+    ))
 }
 
 /// Why the resource is not Ready.

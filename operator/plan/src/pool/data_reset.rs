@@ -87,8 +87,9 @@ impl ResetDetector<'_> {
             .as_ref()
             .map(|reset| self.describe(reset, &data.shard_losses));
         let notice = reports.notice(&data.shard_losses, self.now);
+        data.group_lost = self.is_group_lost(status, data.group_lost);
+        let lasting = data.group_lost.then(|| LOST_GROUP.to_owned()).or(reset);
         status.data = (data != DataStatus::default()).then_some(data);
-        let lasting = self.lost_group(status).or(reset);
         let reported = condition(&status.conditions, ConditionType::DataReset);
         // A notice also changes when one of its losses expires, which is no event.
         let is_new = lasting.as_ref().map_or(!new_losses.is_empty(), |message| {
@@ -206,10 +207,10 @@ impl ResetDetector<'_> {
             .collect()
     }
 
-    /// The message for a group that was formed, and whose members are all empty.
-    fn lost_group(&self, status: &Status) -> Option<String> {
+    /// Whether a group was formed, and its members are all empty. `was_lost` outlasts a missed poll.
+    fn is_group_lost(&self, status: &Status, was_lost: bool) -> bool {
         if !matches!(self.durability, Durability::Group) {
-            return None;
+            return false;
         }
         let pool = &self.pools[0];
         let members = self.members(pool);
@@ -218,15 +219,11 @@ impl ResetDetector<'_> {
             .conditions
             .iter()
             .any(|it| it.reason == Reason::NO_LEADER.name());
-        // A missed poll does not bring the data back.
-        let was_lost = condition(&status.conditions, ConditionType::DataReset)
-            .is_some_and(|it| it.message == LOST_GROUP);
         // The survivor of a rebuild is empty while it imports its own data.
-        let is_lost = has_no_leader
+        has_no_leader
             && pool.survivor.is_none()
             && members.statuses().all(|it| it.state == MemberState::Empty)
-            && (was_lost || (0..pool.members).all(is_empty));
-        is_lost.then(|| LOST_GROUP.into())
+            && (was_lost || (0..pool.members).all(is_empty))
     }
 
     fn describe(&self, reset: &DataReset, losses: &[ShardLoss]) -> String {
@@ -340,12 +337,12 @@ fn held_backups(earlier: Option<&DataReset>, status: Option<&BackupStatus>) -> V
 /// loss of data that was only in memory leaves nothing to repair or accept, so it is not repeated.
 pub(crate) fn degrade(status: &mut Status) {
     let conditions = &mut status.conditions;
-    let awaits_release = status.data.as_ref().is_some_and(|it| it.reset.is_some());
+    let is_lasting = status
+        .data
+        .as_ref()
+        .is_some_and(|it| it.reset.is_some() || it.group_lost);
     let reset = condition(conditions, ConditionType::DataReset);
-    let Some(reset) = reset
-        .filter(|it| awaits_release || it.message == LOST_GROUP)
-        .cloned()
-    else {
+    let Some(reset) = reset.filter(|_| is_lasting).cloned() else {
         return;
     };
     let type_: &str = ConditionType::Degraded.as_ref();

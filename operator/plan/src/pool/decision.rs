@@ -35,6 +35,7 @@ pub(crate) fn build_decision<S>(
         events,
         status,
         wait_limit: step.wait_limit,
+        remaining_work: step.remaining_work,
         requeue_after: if idle {
             IDLE_REQUEUE_DELAY
         } else {

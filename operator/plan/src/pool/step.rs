@@ -34,6 +34,8 @@ pub struct Step {
     pub busy: Option<ReasonMessage>,
     /// How long `busy` may go without progress.
     pub wait_limit: WaitLimit,
+    /// How much of the work that `busy` awaits is left, in any unit. A new amount is progress.
+    pub remaining_work: Option<u64>,
     /// Whether later phases run although this one is busy.
     pub yields: bool,
     /// By the pool's name.
@@ -163,6 +165,7 @@ impl Step {
         if self.busy.is_none() {
             self.busy = other.busy;
             self.wait_limit = other.wait_limit;
+            self.remaining_work = other.remaining_work;
         }
         for (pool, change) in other.sets {
             let both = self.sets.entry(pool).or_default();
@@ -223,6 +226,12 @@ impl Step {
     /// Replaces the limit that its reason has by default.
     pub fn with_limit(mut self, limit: WaitLimit) -> Self {
         self.wait_limit = limit;
+        self
+    }
+
+    /// Counts the awaited work, if no pod or member state shows its progress.
+    pub fn with_remaining(mut self, work: impl TryInto<u64>) -> Self {
+        self.remaining_work = work.try_into().ok();
         self
     }
 

@@ -1,8 +1,8 @@
 //! The deadline of every wait. A resource that is not Ready must make progress, or it becomes
 //! `Degraded`. The check reads the finished conditions, so a phase needs no code to be covered.
 //!
-//! Progress is a state that this wait has not been in: another message, or a pod or member that
-//! got further. A message should therefore count the work that remains, and never the time.
+//! Progress is a state that this wait has not been in: another reason or phase, another amount of
+//! [remaining work](Decision::remaining_work), or a pod, claim or member that got further.
 //! The deadline changes only the status, and no decision depends on it.
 
 mod causes;
@@ -78,10 +78,11 @@ pub(crate) fn enforce_deadline<S: KindStatus>(
         return;
     }
     let awaited = holding(status, ConditionType::Progressing).unwrap_or(&ready);
-    let awaited = awaited.message.clone();
-    // The message of a stale observation names our last write, which may be one of many retries.
+    let awaited = awaited.clone();
+    // A stale observation waits for our last write, which may be one of many retries.
     let is_stale = !observed.unobserved_writes.is_empty();
-    let state = (!is_stale).then(|| state(ready.observed_generation, &awaited, observed, now));
+    let state =
+        (!is_stale).then(|| state(status, &awaited, decision.remaining_work, observed, now));
     let mut wait = advance(old, state, now);
     let was_exceeded = wait.deadline_exceeded;
     wait.deadline_exceeded |= is_overdue(&wait, decision.wait_limit, observed, now);
@@ -94,7 +95,7 @@ pub(crate) fn enforce_deadline<S: KindStatus>(
 
     let reason = Reason::PROGRESS_DEADLINE_EXCEEDED;
     let displaced = degraded.filter(|it| it.reason != reason.name());
-    let mut parts = vec![format!("no progress since {since:.0}: {awaited}")];
+    let mut parts = vec![format!("no progress since {since:.0}: {}", awaited.message)];
     parts.extend(causes::all(observed, now));
     if let Some(displaced) = displaced {
         // Its event would be repeated in every reconcile, because the stored reason is never its own.
@@ -172,8 +173,26 @@ fn advance(old: Option<WaitStatus>, state: Option<String>, now: Timestamp) -> Wa
 }
 
 /// A digest of how far the resource is. It omits UIDs and restart counts, which grow in a crash loop.
-fn state(generation: Option<i64>, awaited: &str, observed: &Observed, now: Timestamp) -> String {
-    let mut digest = Sha256::new_with_prefix(format!("{generation:?}{awaited}"));
+fn state(
+    status: &Status,
+    awaited: &Condition,
+    remaining_work: Option<u64>,
+    observed: &Observed,
+    now: Timestamp,
+) -> String {
+    let rollout = status.rollout.as_ref().and_then(|it| it.progress.as_ref());
+    let phase = (
+        status.observed_generation,
+        &awaited.reason,
+        remaining_work,
+        rollout.map(|it| (&it.phase, it.step)),
+        status.tls.as_ref().map(|it| &it.phase),
+    );
+    let mut digest = Sha256::new_with_prefix(format!("{phase:?}"));
+    for (name, claim) in &observed.claims {
+        let capacity = claim.status.as_ref().map(|it| &it.capacity);
+        digest.update(format!("{name}{capacity:?}"));
+    }
     for (name, pod) in &observed.pods {
         let labels = pod.metadata.labels.as_ref();
         let revision = labels.and_then(|it| it.get("controller-revision-hash"));
@@ -182,6 +201,13 @@ fn state(generation: Option<i64>, awaited: &str, observed: &Observed, now: Times
     }
     for (name, status) in statuses(observed, now) {
         digest.update(format!("{name}{:?}{}", status.state, status.ready));
+        for member in status
+            .groups
+            .iter()
+            .flat_map(|it| &it.configuration.members)
+        {
+            digest.update(format!("{}{:?}", member.name, member.suffrage));
+        }
     }
     short(digest)
 }
@@ -221,4 +247,36 @@ fn statuses(observed: &Observed, now: Timestamp) -> impl Iterator<Item = (&Strin
         .iter()
         .filter(move |(_, it)| !it.is_stale(now));
     recent.filter_map(|(name, it)| Some((name, it.status.as_ref().ok()?)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn remaining_work_is_progress_and_another_message_is_not() {
+        let now = Timestamp::UNIX_EPOCH;
+        let of = |message: &str, remaining_work| {
+            let mut status = Status::default();
+            let (type_, reason) = (ConditionType::Progressing, Reason::SCALING.name());
+            set_condition(
+                &mut status.conditions,
+                type_,
+                true,
+                reason,
+                message,
+                None,
+                Time(now),
+            );
+            state(
+                &status,
+                &status.conditions[0],
+                remaining_work,
+                &Observed::default(),
+                now,
+            )
+        };
+        assert_eq!(of("attempt 1", Some(5)), of("attempt 2", Some(5)));
+        assert_ne!(of("moving", Some(5)), of("moving", Some(4)));
+    }
 }

@@ -7,7 +7,7 @@ use quorate_member_runtime::Member;
 use quorate_multi_raft::GroupStatusSource;
 use quorate_server_base::health::StatusSource;
 use quorate_server_base::member_info::MemberInfo;
-use quorate_wire::cache::{CacheMemberStatus, RECOVERY_BLOCKED};
+use quorate_wire::cache::{CacheMemberStatus, RECOVERY_BLOCKED, ShardAssignment};
 use quorate_wire::{
     LeadershipDeficit, MemberProblem, MemberStatus, RecoveryProgress, RestartBlocker,
     ShardLossReport, SummaryPair,
@@ -84,7 +84,8 @@ impl StatusSource for CacheStatusSource {
         own.data_id.clone_from(&self.data_id);
         let mut status = match &self.cluster {
             Some(cluster) => {
-                own.role = Some(cluster.role());
+                own.assignment = Some(cluster.assignment());
+                own.role = own.assignment.map(|it| it.to_string());
                 own.layout = Some(layout_status(&cluster.node_status.borrow().map));
                 // Read after the role, so that a new primary is never reported without its loss.
                 own.shard_losses = cluster.shard_losses();
@@ -142,22 +143,22 @@ impl ClusterStatus {
         if self.is_voter {
             self.group.readiness()?;
         }
-        // `role` borrows too. A nested borrow deadlocks with the data thread if that waits to publish.
+        // `assignment` borrows too. A nested borrow deadlocks with the data thread if that waits to publish.
         let is_ready = self.node_status.borrow().is_ready;
         match is_ready {
             true => Ok(()),
             false => Err(format!(
                 "it is not ready to serve its shard: {}",
-                self.role()
+                self.assignment()
             )),
         }
     }
 
-    fn role(&self) -> String {
+    fn assignment(&self) -> ShardAssignment {
         match self.node_status.borrow().role {
-            Role::Idle => "Idle".to_owned(),
-            Role::Primary { shard, .. } => format!("Primary of {shard}"),
-            Role::Replica { shard, .. } => format!("Replica of {shard}"),
+            Role::Idle => ShardAssignment::default(),
+            Role::Primary { shard, .. } => ShardAssignment::primary(shard),
+            Role::Replica { shard, .. } => ShardAssignment::replica(shard),
         }
     }
 

@@ -32,7 +32,7 @@ fn keys(sources: &Sources<'_>) -> Option<String> {
         total.hits += status.hits;
         total.misses += status.misses;
         // A replica has its primary's keys.
-        if status.role.is_none_or(|role| role.starts_with("Primary")) {
+        if status.shard_assignment().is_none_or(|it| it.is_primary) {
             total.keys += status.keys;
             total.evicted += status.evicted;
         }

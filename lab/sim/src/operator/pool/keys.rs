@@ -280,8 +280,7 @@ impl Keyspace {
         if member.is_replicated {
             let first = self.members.iter().find(|(_, it)| it.has_written);
             let is_primary = first.is_some_and(|(name, _)| name == pod);
-            let role = if is_primary { "Primary" } else { "Replica" };
-            status["role"] = json!(format!("{role} of 0"));
+            status["assignment"] = json!({ "shard": 0, "isPrimary": is_primary });
         }
     }
 }

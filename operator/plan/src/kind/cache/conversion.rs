@@ -106,7 +106,7 @@ pub(super) fn advance(
     if let Err(refusal) = may_reconcile(view).and_then(|()| may_start(view, staging)) {
         return refused(refusal);
     }
-    let mut upload = None;
+    let mut uploads = Vec::new();
     let mut actions = Vec::new();
     for member in view.members.values() {
         let pod = view.pod_name(member.ordinal);
@@ -119,7 +119,7 @@ pub(super) fn advance(
                 actions =
                     Vec::from_iter(set.map(|set| Object::StatefulSet(set.clone()).deletion()));
             }
-            KeyState::NotStaged { error } => upload = upload.or(Some((pod, error))),
+            KeyState::NotStaged { error } => uploads.push((pod, error)),
             KeyState::OnlyInMemory => {
                 let message = format!(
                     "{pod} must restart, and has keys that are only in its memory. Copy them \
@@ -135,8 +135,8 @@ pub(super) fn advance(
             }
         }
     }
-    if let Some((pod, error)) = upload {
-        let step = staging::await_upload(&pod, error, staging);
+    if let Some((pod, error)) = uploads.first() {
+        let step = staging::await_upload(pod, error.clone(), staging).with_remaining(uploads.len());
         return (step, Some(staging::stage(view, staging)));
     }
     match view.set {

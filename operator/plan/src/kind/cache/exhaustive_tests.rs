@@ -36,9 +36,9 @@ fn cluster_statuses(fixture: &Fixture, all: &[State], has_log: bool) -> Vec<Opti
     let mut statuses = fixture.statuses(all, 1, Some(0));
     for (ordinal, status) in statuses.iter_mut().enumerate() {
         let Some(status) = status else { continue };
-        let role = ["Primary of 0", "Primary of 1", "Replica of 1"][ordinal.min(2)];
+        let assignment = json!({ "shard": ordinal.min(1), "isPrimary": ordinal < 2 });
         status.kind_status = Some(json!({
-            "role": role, "layout": { "shards": 2 }, "keys": u8::from(all[ordinal] != Empty),
+            "assignment": assignment, "layout": { "shards": 2 }, "keys": u8::from(all[ordinal] != Empty),
             "dataId": has_log.then_some("id"),
         }));
     }

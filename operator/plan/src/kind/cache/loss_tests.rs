@@ -73,7 +73,7 @@ impl Scenario {
                 ready: volume != '-',
                 backup: Some(BackupProgress::default()),
                 kind_status: Some(json!({
-                    "role": format!("Primary of {ordinal}"), "layout": { "shards": shards },
+                    "assignment": { "shard": ordinal, "isPrimary": true }, "layout": { "shards": shards },
                     "dataId": volume, "shardLosses": self.losses, "lossyFailovers": self.lossy_failovers,
                 })),
                 ..healthy_member()

@@ -278,7 +278,12 @@ impl StatefulKind for Caches {
         if let (CacheMode::Replicated, [members]) = (resource.spec.mode, pools) {
             status.primary = primaries::primary(members, 0).map(|it| members.pod_name(it.ordinal));
         }
-        scale::report(resource.spec.mode, status);
+        let assignments = pool::member_entries(pools, |_, member| {
+            member
+                .kind_status::<CacheMemberStatus>()?
+                .shard_assignment()
+        });
+        scale::report(resource.spec.mode, &assignments, status);
     }
 
     /// A write and a read, by redis-cli.

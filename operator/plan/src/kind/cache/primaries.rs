@@ -1,17 +1,17 @@
 //! Finds the primaries of a Cache, which write its backups.
 
-use quorate_wire::cache::CacheMemberStatus;
+use quorate_wire::cache::{CacheMemberStatus, ShardAssignment};
 
 use crate::pool::{BackupSource, Member, ObservedMembers, SourceState};
 
 /// The member that serves a shard. A deposed primary may still report the role, but is not ready.
 pub(super) fn primary<'a>(pool: &ObservedMembers<'a>, shard: i32) -> Option<Member<'a>> {
-    let role = Some(format!("Primary of {shard}"));
+    let wanted = Some(ShardAssignment::primary(shard.try_into().ok()?));
     pool.members.values().copied().find(|member| {
         member.status.is_some_and(|status| status.ready)
             && member
                 .kind_status::<CacheMemberStatus>()
-                .is_some_and(|own| own.role == role)
+                .is_some_and(|own| own.shard_assignment() == wanted)
     })
 }
 

@@ -64,7 +64,8 @@ pub(super) fn reshard(resource: &Cache, group: &Group<'_>, before: &Step) -> Ste
     if layout.generation == wanted.generation {
         return match layout.settled {
             true => Step::default(),
-            false => Step::waits(reason, progress_message(&layout)),
+            false => Step::waits(reason, progress_message(&layout))
+                .with_remaining(layout.misplaced_slots),
         };
     }
     // The first layout need not wait until all voters have joined.
@@ -126,8 +127,8 @@ fn scale_in_blocker(
         .flatten()
         .filter(|own| own.budget_bytes > 0)
         .filter_map(|own| {
-            let shard = own.role.as_deref()?.strip_prefix("Primary of ")?;
-            Some((shard.parse::<u32>().ok()?, own))
+            let primary = own.shard_assignment().filter(|it| it.is_primary)?;
+            Some((primary.shard?, own))
         })
         .collect();
     if let Some(shard) = (0..from).find(|shard| !primaries.contains_key(shard)) {
@@ -186,13 +187,15 @@ pub(super) fn fake_status(request: Option<(&str, &Value)>) -> Option<Value> {
 
 #[cfg(test)]
 mod tests {
+    use quorate_wire::cache::ShardAssignment;
+
     use super::*;
 
     /// Primaries of shards 0, 1, ... that use these MiB of 160, of which 150 are usable.
     fn primaries(used: [Option<u64>; 3]) -> impl Iterator<Item = Option<CacheMemberStatus>> {
-        used.into_iter().enumerate().map(|(shard, used)| {
+        used.into_iter().zip(0..).map(|(used, shard)| {
             used.map(|mebibytes| CacheMemberStatus {
-                role: Some(format!("Primary of {shard}")),
+                assignment: Some(ShardAssignment::primary(shard)),
                 keys: mebibytes,
                 used_bytes: mebibytes << 20,
                 budget_bytes: 160 << 20,

@@ -55,6 +55,9 @@ fn risks(spec: &CacheSpec, view: &View<'_>) -> DataRisks {
             ProcessState::Silent { why, .. } => copies.risk_of_unknown(member, why),
             ProcessState::Responding(status) => match copies.reports.get(&member.ordinal) {
                 None => copies.risk_of_unknown(member, "its status has no key count"),
+                Some(own) if spec.mode.has_controller() && has_keys_of_unknown_shard(own) => {
+                    copies.risk_of_unknown(member, "its status names no shard")
+                }
                 Some(own) if spec.mode.has_controller() => {
                     if !loses_keys(status, own) {
                         risks.survive_restart.insert(member.ordinal);
@@ -182,9 +185,12 @@ fn has_other(holders: &[i32], member: &Member<'_>) -> bool {
     holders.iter().any(|ordinal| *ordinal != member.ordinal)
 }
 
-/// The shard in a role such as `Replica of 2`.
+fn has_keys_of_unknown_shard(own: &CacheMemberStatus) -> bool {
+    own.keys > 0 && own.shard_assignment().is_none()
+}
+
 fn shard_of(own: &CacheMemberStatus) -> Option<usize> {
-    own.role.as_ref()?.split_once(" of ")?.1.parse().ok()
+    Some(own.shard_assignment()?.shard? as usize)
 }
 
 pub(super) fn has_problem(status: &MemberStatus, code: &str) -> bool {

@@ -5,19 +5,25 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use quorate_api::{CacheMember, CacheMode, CacheStatus};
+use quorate_wire::cache::ShardAssignment;
 
 /// The label that the StatefulSet controller puts on every pod. Selecting by it needs no change to any pod.
 const POD_NAME: &str = "statefulset.kubernetes.io/pod-name";
 
 /// Sets `shards` and `shardSelector` from `members`. Without a shard there is no selector, and an autoscaler does nothing.
-pub(super) fn report(mode: CacheMode, status: &mut CacheStatus) {
+/// `assignments` are in the order of `members`.
+pub(super) fn report(
+    mode: CacheMode,
+    assignments: &[Option<ShardAssignment>],
+    status: &mut CacheStatus,
+) {
     let pods: Vec<&str> = match mode {
         CacheMode::Standalone => status
             .members
             .iter()
             .map(|it| it.common.name.as_str())
             .collect(),
-        CacheMode::Replicated | CacheMode::Cluster => one_per_shard(&status.members),
+        CacheMode::Replicated | CacheMode::Cluster => one_per_shard(&status.members, assignments),
     };
     status.shards = i32::try_from(pods.len()).unwrap_or(i32::MAX);
     status.shard_selector =
@@ -25,12 +31,18 @@ pub(super) fn report(mode: CacheMode, status: &mut CacheStatus) {
 }
 
 /// Each shard's primary, which carries its load. During a failover a replica takes its place.
-fn one_per_shard(members: &[CacheMember]) -> Vec<&str> {
-    let mut shards: BTreeMap<&str, Vec<_>> = BTreeMap::new();
-    for member in members {
-        let role = member.role.as_deref();
-        if let Some((role, shard)) = role.and_then(|role| role.split_once(" of ")) {
-            let rank = Reverse((member.common.ready, role == "Primary"));
+fn one_per_shard<'a>(
+    members: &'a [CacheMember],
+    assignments: &[Option<ShardAssignment>],
+) -> Vec<&'a str> {
+    let mut shards: BTreeMap<u32, Vec<_>> = BTreeMap::new();
+    for (member, assignment) in members.iter().zip(assignments) {
+        if let Some(ShardAssignment {
+            shard: Some(shard),
+            is_primary,
+        }) = *assignment
+        {
+            let rank = Reverse((member.common.ready, is_primary));
             let holders = shards.entry(shard).or_default();
             holders.push((rank, member.common.name.as_str()));
         }
@@ -45,41 +57,41 @@ mod tests {
 
     use super::*;
 
-    /// The count and the selector for pods `c-0`, `c-1`, ... with these roles. An empty role is a silent member.
-    fn scale(mode: CacheMode, roles: &[&str]) -> (i32, Option<String>) {
+    /// The count and the selector for pods `c-0`, `c-1`, ... with these roles. `None` is a silent member.
+    fn scale(mode: CacheMode, roles: &[Option<ShardAssignment>]) -> (i32, Option<String>) {
         let members = roles.iter().enumerate().map(|(ordinal, role)| CacheMember {
             common: MemberSummary {
                 name: format!("c-{ordinal}"),
                 version: None,
-                ready: !role.is_empty(),
+                ready: role.is_some(),
             },
-            role: (!role.is_empty()).then(|| (*role).to_owned()),
             ..CacheMember::default()
         });
         let mut status = CacheStatus {
             members: members.collect(),
             ..CacheStatus::default()
         };
-        report(mode, &mut status);
+        report(mode, roles, &mut status);
         (status.shards, status.shard_selector)
     }
 
     #[test]
     fn the_scale_status_counts_shards_and_selects_one_pod_of_each() {
         let selects = |pods: &str| Some(format!("statefulset.kubernetes.io/pod-name in ({pods})"));
+        let idle = Some(ShardAssignment::default());
         let mut roles = [
-            "Replica of 0",
-            "Primary of 1",
-            "Primary of 0",
-            "Replica of 1",
-            "Idle",
+            Some(ShardAssignment::replica(0)),
+            Some(ShardAssignment::primary(1)),
+            Some(ShardAssignment::primary(0)),
+            Some(ShardAssignment::replica(1)),
+            idle,
         ];
         assert_eq!(scale(CacheMode::Cluster, &roles), (2, selects("c-2,c-1")));
-        roles[2] = "";
+        roles[2] = None;
         assert_eq!(scale(CacheMode::Cluster, &roles), (2, selects("c-0,c-1")));
-        assert_eq!(scale(CacheMode::Cluster, &["Idle", ""]), (0, None));
+        assert_eq!(scale(CacheMode::Cluster, &[idle, None]), (0, None));
         assert_eq!(
-            scale(CacheMode::Standalone, &["", ""]),
+            scale(CacheMode::Standalone, &[None, None]),
             (2, selects("c-0,c-1"))
         );
     }

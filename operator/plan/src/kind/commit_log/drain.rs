@@ -58,7 +58,8 @@ pub(super) fn drain(resource: &CommitLog, group: &Group<'_>, before: &Step) -> S
             Reason::SCALING,
             format!("waiting for the Service {service} to get an external address"),
         )
-        .with_limit(WaitLimit::Long);
+        .with_limit(WaitLimit::Long)
+        .with_remaining(resource.spec.brokers - broker);
     }
     wanted(resource).step(group, before)
 }

@@ -174,5 +174,11 @@ fn await_rebalance(view: &View<'_>, region: &Region) -> Step {
     } else {
         return Step::default();
     };
-    Step::waits(Reason::SCALING, message)
+    let statuses = view
+        .members
+        .values()
+        .filter_map(|it| it.kind_status::<GeoStoreMemberStatus>());
+    let partitions: u64 = statuses.map(|it| u64::from(it.handoff_partitions)).sum();
+    let outdated = (0..view.wanted()).filter_map(|it| member_with_other_ring(view, it..=it));
+    Step::waits(Reason::SCALING, message).with_remaining(partitions + outdated.count() as u64)
 }

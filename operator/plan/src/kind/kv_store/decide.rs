@@ -92,7 +92,8 @@ fn await_placement(resource: &KvStore, group: &Group<'_>) -> Step {
         Some(count) => Step::waits(
             Reason::WAITING,
             format!("{count} ranges are under-replicated"),
-        ),
+        )
+        .with_remaining(count),
     }
 }
 

@@ -29,6 +29,7 @@ pub(super) fn decide(
         status: app.status.clone(),
         requeue_after: POLL_INTERVAL,
         wait_limit: WaitLimit::Short,
+        remaining_work: None,
     };
     let status = &mut decision.status;
     status::count_pods(observed, &mut status.common);

@@ -133,6 +133,7 @@ impl Report {
     /// Converts to the member's status document.
     pub fn status(&self) -> CacheMemberStatus {
         CacheMemberStatus {
+            assignment: None,
             role: None,
             layout: None,
             data_id: None,

@@ -275,7 +275,13 @@ fn a_scheduled_backup_degrades_from_its_failed_retry_until_it_succeeds() {
     expect(&mut formed, due + 1, "Healthy");
     attempt(&mut formed, due + 60, Some("403 Forbidden"));
     assert!(expect(&mut formed, due + 61, "BackupFailed").ends_with("403 Forbidden"));
-    attempt(&mut formed, due + 120, None);
+    let retry = due + 120;
+    formed.reconcile_after(retry);
+    let scheduled = &formed.resource["status"]["backup"]["scheduled"];
+    assert!(
+        scheduled["startTime"] == at(retry) && scheduled["error"].is_null(),
+        "{scheduled}"
+    );
     assert!(expect(&mut formed, due + 121, "BackupFailed").ends_with("403 Forbidden"));
     formed.resource["status"]["backup"]["lastSuccessTime"] = at(due + 120);
     expect(&mut formed, due + 122, "Healthy");
