@@ -279,9 +279,10 @@ impl<'a> Backups<'a> {
             && failed_at.is_none_or(|at| self.now >= at.0 + RETRY_DELAY)
             && !members.is_empty()
         {
-            if let Some(last) = status.scheduled.replace(operation("create".into())) {
-                status.previous_error = last.error;
+            if let Some(last) = &status.scheduled {
+                status.previous_error.clone_from(&last.error);
             }
+            status.scheduled = Some(operation("create".into()));
         }
     }
 
