@@ -1821,6 +1821,10 @@ spec:
                     format: date-time
                     nullable: true
                     type: string
+                  previousError:
+                    description: Why the attempt before `scheduled` failed, until a backup succeeds.
+                    nullable: true
+                    type: string
                   requested:
                     description: The latest operation that the annotation `quorate.dev/backup` requested.
                     nullable: true
@@ -2034,6 +2038,9 @@ spec:
                 description: The identity of the data, for members that store it without a Raft group.
                 nullable: true
                 properties:
+                  groupLost:
+                    description: Whether every member of the Raft group has lost its volume.
+                    type: boolean
                   reset:
                     description: The latest loss of data, until `quorate backup release` acknowledges it.
                     nullable: true
@@ -2567,6 +2574,13 @@ spec:
                 maxLength: 64
                 nullable: true
                 type: string
+              storedDefaults:
+                description: |-
+                  The fields of the spec that have the default which the API server stored before 0.7.0. Each
+                  counts as omitted until it is changed or removed.
+                items:
+                  type: string
+                type: array
               tls:
                 description: The certificates in use, and the progress of a change to `spec.tls`.
                 nullable: true

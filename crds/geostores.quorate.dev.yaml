@@ -315,10 +315,9 @@ spec:
                 - message: backup needs exactly one of s3, gcs, azure and volume
                   rule: "(has(self.s3) ? 1 : 0) + (has(self.gcs) ? 1 : 0) + (has(self.azure) ? 1 : 0) + (has(self.volume) ? 1 : 0) == 1"
               cacheSize:
-                default: 32Mi
                 description: >-
-                  Size of each member's read cache. The default is a minimum, and the cache also
-                  uses what is free of the memory request. Any other size is exact.
+                  Size of each member's read cache. If omitted, the cache has at least 32Mi, and
+                  also uses what is free of the memory request.
                 maxLength: 24
                 type: string
                 x-kubernetes-validations:
@@ -1742,6 +1741,10 @@ spec:
                     format: date-time
                     nullable: true
                     type: string
+                  previousError:
+                    description: Why the attempt before `scheduled` failed, until a backup succeeds.
+                    nullable: true
+                    type: string
                   requested:
                     description: The latest operation that the annotation `quorate.dev/backup` requested.
                     nullable: true
@@ -1912,6 +1915,9 @@ spec:
                 description: The identity of the data, for members that store it without a Raft group.
                 nullable: true
                 properties:
+                  groupLost:
+                    description: Whether every member of the Raft group has lost its volume.
+                    type: boolean
                   reset:
                     description: The latest loss of data, until `quorate backup release` acknowledges it.
                     nullable: true
@@ -2444,6 +2450,13 @@ spec:
                 maxLength: 64
                 nullable: true
                 type: string
+              storedDefaults:
+                description: |-
+                  The fields of the spec that have the default which the API server stored before 0.7.0. Each
+                  counts as omitted until it is changed or removed.
+                items:
+                  type: string
+                type: array
               tls:
                 description: The certificates in use, and the progress of a change to `spec.tls`.
                 nullable: true

@@ -1025,27 +1025,21 @@ spec:
                 - message: "replicas must be 1, 3 or 5: it is the number of schedulers; for workers, change workerPools[].minReplicas"
                   rule: self in [1, 3, 5]
               resources:
-                default:
-                  requests:
-                    cpu: 200m
-                    memory: 256Mi
+                default: {}
                 description: Resource requests and limits of each member.
                 properties:
                   limits:
                     additionalProperties:
                       x-kubernetes-int-or-string: true
-                    description: "Resource limits. None by default: a CPU limit slows elections, and a member's own limits bound its memory."
+                    description: Resource limits. None by default.
                     maxProperties: 16
                     type: object
                   requests:
                     additionalProperties:
                       x-kubernetes-int-or-string: true
-                    default:
-                      cpu: 200m
-                      memory: 256Mi
-                    description: >-
-                      Resource requests (`cpu`, `memory`). A member sizes its caches and buffers from
-                      the memory request.
+                    description: |-
+                      Resource requests (`cpu`, `memory`). If omitted, a worker requests its pool's `capacity`.
+                      Without that, a pod requests 200m and 256Mi.
                     maxProperties: 16
                     type: object
                 type: object
@@ -1865,12 +1859,9 @@ spec:
                     capacity:
                       additionalProperties:
                         x-kubernetes-int-or-string: true
-                      default:
-                        cpu: "2"
-                        memory: 2Gi
                       description: |-
-                        What each worker offers to jobs: `cpu`, `memory`, `gpu` and any other name. At its default,
-                        it follows the requests in the pool's `resources`.
+                        What each worker offers to jobs: `cpu`, `memory`, `gpu` and any other name. If omitted, it
+                        follows the requests in the pool's `resources`. Without those it is 2 CPUs and 2Gi.
                       maxProperties: 16
                       type: object
                     labels:
@@ -1906,24 +1897,21 @@ spec:
                     resources:
                       description: |-
                         Requests and limits of each worker's pod. Defaults to `spec.resources`. CPU and memory
-                        requests that are missing or at their default follow a `capacity` other than the default.
+                        requests that are omitted follow `capacity`, if that is set.
                       nullable: true
                       properties:
                         limits:
                           additionalProperties:
                             x-kubernetes-int-or-string: true
-                          description: "Resource limits. None by default: a CPU limit slows elections, and a member's own limits bound its memory."
+                          description: Resource limits. None by default.
                           maxProperties: 16
                           type: object
                         requests:
                           additionalProperties:
                             x-kubernetes-int-or-string: true
-                          default:
-                            cpu: 200m
-                            memory: 256Mi
-                          description: >-
-                            Resource requests (`cpu`, `memory`). A member sizes its caches and buffers from
-                            the memory request.
+                          description: |-
+                            Resource requests (`cpu`, `memory`). If omitted, a worker requests its pool's `capacity`.
+                            Without that, a pod requests 200m and 256Mi.
                           maxProperties: 16
                           type: object
                       type: object
@@ -2026,6 +2014,10 @@ spec:
                   lastSuccessTime:
                     description: When the last good backup started. `kubectl get -o wide` shows its age.
                     format: date-time
+                    nullable: true
+                    type: string
+                  previousError:
+                    description: Why the attempt before `scheduled` failed, until a backup succeeds.
                     nullable: true
                     type: string
                   requested:
@@ -2198,6 +2190,9 @@ spec:
                 description: The identity of the data, for members that store it without a Raft group.
                 nullable: true
                 properties:
+                  groupLost:
+                    description: Whether every member of the Raft group has lost its volume.
+                    type: boolean
                   reset:
                     description: The latest loss of data, until `quorate backup release` acknowledges it.
                     nullable: true
@@ -2666,6 +2661,13 @@ spec:
                 maxLength: 64
                 nullable: true
                 type: string
+              storedDefaults:
+                description: |-
+                  The fields of the spec that have the default which the API server stored before 0.7.0. Each
+                  counts as omitted until it is changed or removed.
+                items:
+                  type: string
+                type: array
               tls:
                 description: The certificates in use, and the progress of a change to `spec.tls`.
                 nullable: true

@@ -1393,21 +1393,18 @@ spec:
                   rule: "!has(self.classes) || self.classes.all(name, name in ['read', 'write', 'etcd'])"
               snapshots:
                 default:
-                  compactAfterBytes: 67108864
                   compactAfterEntries: 10000
                   keepEntries: 5000
                 description: Log compaction thresholds.
                 properties:
                   compactAfterBytes:
-                    default: 67108864
-                    description: Log size in bytes that triggers compaction.
+                    description: >-
+                      Log size in bytes that triggers compaction. If omitted, it follows the memory
+                      request, up to 64 MiB.
                     format: int64
+                    minimum: 1048576.0
+                    nullable: true
                     type: integer
-                    x-kubernetes-validations:
-                    - message: >-
-                        snapshots.compactAfterBytes must be at least 1048576 (1 MiB); leave it out for
-                        67108864 (64 MiB)
-                      rule: self >= 1048576
                   compactAfterEntries:
                     default: 10000
                     description: Number of applied entries that triggers compaction.
@@ -1675,7 +1672,7 @@ spec:
             type: object
             x-kubernetes-validations:
             - message: "storage.size must hold limits.freeSpaceReserveBytes and twice snapshots.compactAfterBytes (the log and a snapshot), or members would refuse every write: raise the size or lower these settings"
-              rule: "!isQuantity(self.storage.size) || quantity(self.storage.size).compareTo(quantity('512Mi')) < 0 || quantity(self.storage.size).asApproximateFloat() >= double(self.limits.freeSpaceReserveBytes) + 2.0 * double(self.snapshots.compactAfterBytes)"
+              rule: "!isQuantity(self.storage.size) || quantity(self.storage.size).compareTo(quantity('512Mi')) < 0 || quantity(self.storage.size).asApproximateFloat() >= double(self.limits.freeSpaceReserveBytes) + 2.0 * double(has(self.snapshots.compactAfterBytes) ? self.snapshots.compactAfterBytes : 67108864)"
             - message: "restoreFrom cannot be added to an existing resource: create a new one from the backup"
               rule: "!has(self.restoreFrom) || has(oldSelf.restoreFrom)"
             - message: "etcd.clientCaSecretName needs tls.clients: Tls, and must name another Secret than tls.secretName"
@@ -1743,6 +1740,10 @@ spec:
                   lastSuccessTime:
                     description: When the last good backup started. `kubectl get -o wide` shows its age.
                     format: date-time
+                    nullable: true
+                    type: string
+                  previousError:
+                    description: Why the attempt before `scheduled` failed, until a backup succeeds.
                     nullable: true
                     type: string
                   requested:
@@ -1915,6 +1916,9 @@ spec:
                 description: The identity of the data, for members that store it without a Raft group.
                 nullable: true
                 properties:
+                  groupLost:
+                    description: Whether every member of the Raft group has lost its volume.
+                    type: boolean
                   reset:
                     description: The latest loss of data, until `quorate backup release` acknowledges it.
                     nullable: true
@@ -2409,6 +2413,13 @@ spec:
                 maxLength: 64
                 nullable: true
                 type: string
+              storedDefaults:
+                description: |-
+                  The fields of the spec that have the default which the API server stored before 0.7.0. Each
+                  counts as omitted until it is changed or removed.
+                items:
+                  type: string
+                type: array
               term:
                 description: The leader's term.
                 format: int64

@@ -678,7 +678,6 @@ spec:
                 default:
                   maxConnections: 1024
                   stateBufferBytes: 16777216
-                  stateCacheBytes: 33554432
                 description: Per-member limits.
                 properties:
                   maxConnections:
@@ -702,17 +701,13 @@ spec:
                         out for 16777216 (16 MiB)
                       rule: self >= 65536 && self <= 1073741824
                   stateCacheBytes:
-                    default: 33554432
                     description: >-
-                      The size of RocksDB's block cache, in bytes. Left at its default, it grows with
-                      the member's memory.
+                      The size of RocksDB's block cache, in bytes. If omitted, it follows the memory
+                      request, and is at least 32 MiB.
                     format: int64
+                    minimum: 1048576.0
+                    nullable: true
                     type: integer
-                    x-kubernetes-validations:
-                    - message: >-
-                        limits.stateCacheBytes must be at least 1048576 (1 MiB); leave it out for
-                        33554432 (32 MiB)
-                      rule: self >= 1048576
                 type: object
               logging:
                 default:
@@ -1891,6 +1886,10 @@ spec:
                     format: date-time
                     nullable: true
                     type: string
+                  previousError:
+                    description: Why the attempt before `scheduled` failed, until a backup succeeds.
+                    nullable: true
+                    type: string
                   requested:
                     description: The latest operation that the annotation `quorate.dev/backup` requested.
                     nullable: true
@@ -2097,6 +2096,9 @@ spec:
                 description: The identity of the data, for members that store it without a Raft group.
                 nullable: true
                 properties:
+                  groupLost:
+                    description: Whether every member of the Raft group has lost its volume.
+                    type: boolean
                   reset:
                     description: The latest loss of data, until `quorate backup release` acknowledges it.
                     nullable: true
@@ -2611,6 +2613,13 @@ spec:
                 maxLength: 64
                 nullable: true
                 type: string
+              storedDefaults:
+                description: |-
+                  The fields of the spec that have the default which the API server stored before 0.7.0. Each
+                  counts as omitted until it is changed or removed.
+                items:
+                  type: string
+                type: array
               tls:
                 description: The certificates in use, and the progress of a change to `spec.tls`.
                 nullable: true
