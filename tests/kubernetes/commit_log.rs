@@ -74,6 +74,8 @@ pub fn produce_from_pod(demo: &Resource) -> Result<()> {
 fn delete_broker(demo: &KindFixture) -> Result<()> {
     demo.measure_fault("a broker's pod deleted", &mut || {
         demo.resource.replace(BROKER)?;
+        // The status can still be that of the deleted pod.
+        demo.resource.cluster.wait_pod(BROKER, "True")?;
         demo.resource.wait_ready()
     })?;
     check_node_ports(&demo.resource, "outside")?;
