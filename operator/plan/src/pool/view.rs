@@ -6,18 +6,18 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::{StatefulSet, StatefulSetSpec, StatefulSetStatus};
-use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, PodSpec};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use quorate_api::{
     ConditionType, InheritedMetadata, Spread, Status, UNOBSERVED_GENERATION, condition,
 };
 use quorate_wire::CertificateProblem;
 
-use super::build;
 use super::observed_members::{Member, ObservedMembers, is_ready, requested};
 use super::rollout_plan::RolloutPlan;
 use super::spec::Pool;
 use super::step::Reason;
+use super::{VOLUME, build};
 use crate::common::pods::has_anti_affinity;
 use crate::common::{advice, inherited};
 use crate::planted::planted;
@@ -196,6 +196,25 @@ impl<'a> View<'a> {
     /// The inherited labels and annotations in the live StatefulSet's claim template.
     pub(crate) fn template_metadata(&self) -> Option<InheritedMetadata> {
         Some(inherited::of(&self.claim_template()?.metadata))
+    }
+
+    /// Whether the pool needs a volume that its StatefulSet, or without it a pod, lacks. It reads
+    /// only immutable fields, so that an outside edit of the pod template cannot change the result.
+    pub(crate) fn lacks_volume(&self) -> bool {
+        let has_volume = |pod: &PodSpec| {
+            let containers = pod.containers.iter();
+            let mut mounts = containers.flat_map(|it| it.volume_mounts.iter().flatten());
+            mounts.any(|it| it.name == VOLUME)
+        };
+        self.pool.storage.is_some()
+            && match self.set {
+                Some(_) => self.claim_template().is_none(),
+                None => !self.pod_specs().all(has_volume),
+            }
+    }
+
+    pub(crate) fn pod_specs(&self) -> impl Iterator<Item = &'a PodSpec> {
+        self.members.values().filter_map(|it| it.pod?.spec.as_ref())
     }
 
     fn claim_template(&self) -> Option<&'a PersistentVolumeClaim> {

@@ -151,7 +151,14 @@ fn drift_in_any_stateful_set_field_is_reverted() {
             // The model supports only one update strategy.
             fields.retain(|at| at != "/spec/updateStrategy/type");
             assert!(fields.len() > 30, "{name}: only {fields:?}");
-            for at in fields.iter().filter(|_| is_sampled()) {
+            // A missing mount or port must not be taken for a set that has to be replaced.
+            let is_always_tested =
+                |at: &str| at.ends_with("/volumeMounts/1/name") || at.ends_with("/containerPort");
+            let is_cache = kind.names().kind == "Cache";
+            for at in fields
+                .iter()
+                .filter(|at| is_sampled() || is_cache && is_always_tested(at))
+            {
                 let mut drifting = world.clone();
                 drifting.edit_set(name, edited(&json, at));
                 drifting.members.disable_checks();

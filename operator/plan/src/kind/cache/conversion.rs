@@ -15,7 +15,7 @@ use crate::common::overrides::MEMBER;
 use crate::planted::planted;
 use crate::pool::repair::restart;
 use crate::pool::{
-    IGNORE_BLOCKERS, Member, Pool, Port, ProcessState, RefusalMessage, Step, VOLUME, View,
+    IGNORE_BLOCKERS, Member, Pool, Port, ProcessState, RefusalMessage, Step, View,
     error_budget_allows, may_create_pods, may_reconcile, refuse, with_consent_hint,
 };
 use crate::reason::Reason;
@@ -30,25 +30,26 @@ pub(super) fn is_needed(view: &View<'_>, observed: &Observed) -> bool {
     let template = view
         .set
         .and_then(|set| set.spec.as_ref()?.template.spec.as_ref());
+    let lacks_bus = |pod: &PodSpec| lacks_bus(view.pool, pod);
+    let mut pods = view.pod_specs();
     // Once the new set exists, its own rollout handles every pod.
-    let mut pods = view.members.values().filter_map(|it| it.pod?.spec.as_ref());
-    match template {
+    let is_outdated = match template {
+        // If a pod has the port, an outside edit has removed it from the template.
         Some(template) => {
-            is_outdated(view.pool, template) || gains_persistence && view.has_new_template
+            lacks_bus(template) && pods.all(lacks_bus) || gains_persistence && view.has_new_template
         }
-        None => pods.any(|pod| is_outdated(view.pool, pod) || gains_persistence),
-    }
+        None => pods.any(|pod| lacks_bus(pod) || gains_persistence),
+    };
+    is_outdated || view.lacks_volume()
 }
 
-fn is_outdated(pool: &Pool, pod: &PodSpec) -> bool {
+fn lacks_bus(pool: &Pool, pod: &PodSpec) -> bool {
     let Some(member) = pod.containers.iter().find(|it| it.name == MEMBER) else {
         return false;
     };
-    let mut mounts = member.volume_mounts.iter().flatten();
     let mut ports = member.ports.iter().flatten();
     let bus = pool.port(Port::BUS.name);
-    pool.storage.is_some() && !mounts.any(|it| it.name == VOLUME)
-        || bus.is_some_and(|bus| !ports.any(|it| it.container_port == bus))
+    bus.is_some_and(|bus| !ports.any(|it| it.container_port == bus))
 }
 
 /// What the replacement of an old member would do to its keys.

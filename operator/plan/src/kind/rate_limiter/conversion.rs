@@ -1,38 +1,18 @@
 //! Replaces the StatefulSet of a RateLimiter that gets volumes, because claim templates are immutable. The operator deletes the
 //! set, and applies nothing until the old pods are gone. The usual phases then create the new set.
 
-use k8s_openapi::api::core::v1::PodSpec;
 use quorate_api::{RateLimiter, RateLimiterStatus};
 
 use super::RateLimiters;
-use crate::common::overrides::MEMBER;
 use crate::pool::repair::restart;
 use crate::pool::{
-    self, Independent, MemberSet, PhaseResult, RefusalMessage, Step, VOLUME, View,
-    error_budget_allows, may_create_pods, may_reconcile, refuse,
+    self, Independent, MemberSet, PhaseResult, RefusalMessage, Step, View, error_budget_allows,
+    may_create_pods, may_reconcile, refuse,
 };
 use crate::reason::Reason;
 use crate::{Decision, Object, Refusal, StatefulKind};
 
-/// Whether the StatefulSet, or without it a pod, lacks the volume.
-pub(super) fn is_needed(view: &View<'_>) -> bool {
-    let lacks_volume = |pod: &PodSpec| {
-        let member = pod.containers.iter().find(|it| it.name == MEMBER);
-        member.is_some_and(|it| {
-            it.volume_mounts
-                .iter()
-                .flatten()
-                .all(|it| it.name != VOLUME)
-        })
-    };
-    let template = view
-        .set
-        .and_then(|set| set.spec.as_ref()?.template.spec.as_ref());
-    let mut pods = view.members.values().filter_map(|it| it.pod?.spec.as_ref());
-    view.pool.storage.is_some() && template.map_or_else(|| pods.any(lacks_volume), lacks_volume)
-}
-
-/// The decision while [`is_needed`].
+/// The decision while [`View::lacks_volume`].
 pub(super) fn decide(resource: &RateLimiter, view: View<'_>) -> Decision<RateLimiterStatus> {
     let actions = match view.set {
         Some(set) => vec![Object::StatefulSet(set.clone()).deletion()],

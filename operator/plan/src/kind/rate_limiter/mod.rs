@@ -205,7 +205,7 @@ impl StatefulKind for RateLimiters {
         let resource = &desired.resource;
         let old = resource.status.as_ref().map(|status| &status.common);
         let view = View::of(&desired.pools[0], &desired.env, old, observed, now);
-        if resource.metadata.deletion_timestamp.is_none() && conversion::is_needed(&view) {
+        if resource.metadata.deletion_timestamp.is_none() && view.lacks_volume() {
             return conversion::decide(resource, view);
         }
         let group = match resource.spec.mode {
