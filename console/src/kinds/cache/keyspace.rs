@@ -22,13 +22,11 @@ pub fn is_standalone(page: &Page) -> bool {
 
 /// The responding members that own keys.
 pub async fn primaries(page: &Page) -> Vec<Member> {
-    let rows = page.statuses().await.iter().filter(|row| {
-        let is_primary = row
-            .role
-            .as_ref()
-            .is_some_and(|it| it.starts_with("Primary"));
-        row.reachable && (is_primary || is_standalone(page))
-    });
+    let rows = page
+        .statuses()
+        .await
+        .iter()
+        .filter(|row| row.is_cache_primary() || row.reachable && is_standalone(page));
     rows.filter_map(MemberRow::member).collect()
 }
 

@@ -20,13 +20,7 @@ pub(super) async fn set_replica_lag(reader: &Reader<'_>, access: &Access, rows: 
     }
     // The lag in the metadata group says nothing about the keys.
     rows.iter_mut().for_each(|row| row.lag = None);
-    let primaries = rows.iter().filter(|row| {
-        row.reachable
-            && row
-                .role
-                .as_ref()
-                .is_some_and(|role| role.starts_with("Primary"))
-    });
+    let primaries = rows.iter().filter(|row| row.is_cache_primary());
     let primaries: Vec<_> = primaries.filter_map(|row| row.member()).collect();
     if primaries.is_empty() || primaries.len() == rows.len() {
         return;
