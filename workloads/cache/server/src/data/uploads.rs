@@ -2,6 +2,7 @@
 //!
 //! RESP does not announce a request's length, so half-read requests could fill the memory and wait
 //! for each other. They are therefore read one at a time, in order, once they hold more than is left.
+//! While writes are paused, none is read, because the complete ones cannot run and free their memory.
 
 use std::collections::VecDeque;
 
@@ -34,6 +35,12 @@ impl Server {
         held > SMALL_BYTES && !self.has_room(held)
     }
 
+    fn pauses_writes(&self) -> bool {
+        self.engine.is_paused(super::now())
+            || self.persistence_pauses_writes()
+            || self.driver.as_ref().is_some_and(|it| it.pauses_writes())
+    }
+
     /// How much a client that has sent `partial` bytes of a request may send next. With 0, it is
     /// woken at its turn.
     #[inline]
@@ -50,7 +57,7 @@ impl Server {
         if !std::mem::replace(is_queued, true) {
             self.uploads.clients.push_back(id);
         }
-        if self.uploads.clients.front() == Some(&id) {
+        if self.uploads.clients.front() == Some(&id) && !self.pauses_writes() {
             READ_BUFFER_BYTES
         } else {
             0
@@ -81,20 +88,27 @@ impl Server {
     /// Wakes the waiting clients if memory has become free, or closes a first one that has stalled.
     pub fn check_uploads(&mut self, now: Millis) {
         let last_tick = std::mem::replace(&mut self.uploads.last_tick, now);
-        if self.uploads.clients.len() < 2 {
+        if self.uploads.clients.is_empty() {
             return;
         }
-        self.uploads.stall += now.saturating_sub(last_tick).min(MAX_TICK_GAP);
+        if self.uploads.clients.len() == 1 || self.pauses_writes() {
+            self.uploads.stall = 0;
+        } else {
+            self.uploads.stall += now.saturating_sub(last_tick).min(MAX_TICK_GAP);
+        }
         let queued = self.uploads.clients.iter();
         let mut clients = queued.filter_map(|id| self.clients.get(*id));
         if !self.are_requests_crowded() {
             clients.for_each(|client| client.wake());
-        } else if self.uploads.stall > MAX_STALL
-            && let Some(first) = clients.next()
-        {
-            self.metrics.overflowed.inc();
-            Exhausted(Use::Request).record();
-            first.abort();
+        } else if let Some(first) = clients.next() {
+            if self.uploads.stall > MAX_STALL {
+                self.metrics.overflowed.inc();
+                Exhausted(Use::Request).record();
+                first.abort();
+            } else {
+                // It may wait for the end of a pause.
+                first.wake();
+            }
         }
     }
 }
