@@ -44,7 +44,7 @@ use crate::data::BrokerHandle;
 
 /// How long a request waits for the data thread.
 const JOB_TIMEOUT: Duration = Duration::from_secs(10);
-/// Limit on concurrent record reads, which bounds the pages that wait to be decoded.
+/// Limit on concurrent record reads of each size, which bounds the pages that wait to be decoded.
 const MAX_CONCURRENT_READS: usize = 4;
 /// Limit on concurrent polls of group members, which mostly wait.
 const MAX_CONCURRENT_POLLS: usize = 256;
@@ -56,7 +56,9 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 /// The state that the handlers share.
 pub struct Api {
     broker: BrokerHandle,
-    read_permits: Semaphore,
+    large_reads: Semaphore,
+    /// Reads of a few records do not queue behind the large ones.
+    small_reads: Semaphore,
     poll_permits: Semaphore,
     broker_id: i32,
     /// The scheme and port of this API, which are the same on all brokers.
@@ -72,7 +74,8 @@ impl Api {
     pub fn new(broker: BrokerHandle, broker_id: i32, (scheme, port): (&'static str, u16)) -> Self {
         Self {
             broker,
-            read_permits: Semaphore::new(MAX_CONCURRENT_READS),
+            large_reads: Semaphore::new(MAX_CONCURRENT_READS),
+            small_reads: Semaphore::new(MAX_CONCURRENT_READS),
             poll_permits: Semaphore::new(MAX_CONCURRENT_POLLS),
             broker_id,
             scheme,

@@ -347,7 +347,12 @@ pub async fn records(
         "No ACL allows Read on the topic.",
     )?;
     let query = Query::of(&uri)?;
-    let permit = timeout(READ_QUEUE_TIMEOUT, api.read_permits.acquire()).await;
+    let reads = if query.limit <= DEFAULT_LIMIT {
+        &api.small_reads
+    } else {
+        &api.large_reads
+    };
+    let permit = timeout(READ_QUEUE_TIMEOUT, reads.acquire()).await;
     let _permit = permit.map_err(|_| busy("too many record reads are in progress"))?;
     let state = api.metadata().await?;
     let known = state.topics.get(&topic).ok_or_else(|| no_topic(&topic))?;
