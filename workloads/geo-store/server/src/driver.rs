@@ -162,7 +162,10 @@ impl Driver {
                 permit,
             } = submission;
             share.add(requests.len(), permit.num_permits());
-            let first = self.pending.insert(requests.len(), reply, permit);
+            let is_read_only = !requests.iter().any(|it| it.is_write());
+            let first = self
+                .pending
+                .insert(requests.len(), is_read_only, reply, permit);
             let now = self.clock.now();
             for (id, request) in (first..).zip(requests) {
                 if let Some(parent) = trace {

@@ -12,6 +12,7 @@ use quorate_geo_store_core::token::Tokens;
 use quorate_geo_store_core::write_back::WriteBackStore;
 use quorate_member_runtime::peer::PeerConfig;
 use quorate_member_runtime::volume::{FreeSpace, Volume};
+use quorate_server_base::client_memory;
 use quorate_server_base::health::Heartbeat;
 use quorate_server_base::metrics::Registry;
 use quorate_server_base::required_task::required;
@@ -121,7 +122,7 @@ impl Runtime {
             clock,
             receivers,
             prefetched: VecDeque::new(),
-            pending: Pending::default(),
+            pending: Pending::new(client_memory::global().clone()),
             spans: Default::default(),
             transport: Transport::new(peers, inbox.clone(), &registry)?,
             snapshot: Snapshot {
