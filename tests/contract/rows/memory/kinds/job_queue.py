@@ -26,9 +26,9 @@ def listeners(is_full: bool) -> list[Listener]:
     file = blob(4 * MB)
     path = f"/api/v1/files/{hashlib.sha256(file).hexdigest()}"
     streamed = "files are streamed"
-    # The default memory request has room for about 29,000 of these jobs.
+    # The manual promises room for about 25,000 plain jobs. The small load has fewer, but larger ones.
     fan_out = {"name": "sleep", "items": list(range(25_000 if is_full else 2000)), "parallelism": 1, "command": ["sleep", "600"]}
-    fan_out["env"] = {"PADDING": text(1000)}
+    fan_out["env"] = {} if is_full else {"PADDING": text(1000)}
     http = [
         SlowReaders("listings", 2 * MB, Http("GET /api/v1/crons"), setup=lambda: [cron("large", 80)]),
         SlowReaders("watches", 2 * MB, Http("GET /api/v1/crons?watch"), 250),

@@ -60,7 +60,7 @@ def listeners(is_full: bool) -> list[Listener]:
         Largest("a delete of large values", 0, lambda: [delete("old")], setup=lambda: fill("old", old, 10_000)),
     ]
     if is_full:
-        etcd.append(Largest("a delete of 200,000 keys", 0, lambda: [delete("many")], setup=lambda: fill("many", 200_000, 100)))
+        etcd.append(Largest("a delete of a million keys", 0, lambda: [delete("many")], setup=lambda: fill("many", 1_000_000, 10)))
     http = [
         SlowReaders("listings", 6 * MIB, Http("GET /kv?prefix=large/")),
         SlowReaders("watches", 2 * MIB, Http("GET /kv?watch&prefix=large/&from=1")),

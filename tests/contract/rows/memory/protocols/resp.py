@@ -1,6 +1,6 @@
 """RESP2."""
 
-from protocols.base import Connection, Refused, Rejected, Request, TimedOut
+from protocols.base import Connection, Disconnected, Refused, Rejected, Request, TimedOut
 
 
 class RespConnection(Connection):
@@ -18,6 +18,9 @@ class RespConnection(Connection):
         line = self.read_line()
         if line.startswith(b"-TIMEOUT"):
             raise TimedOut(line[:300].decode())
+        # The member closes the connection after this error.
+        if line.startswith(b"-ERR large requests fill"):
+            raise Disconnected(line[:300].decode())
         if line.startswith(b"-"):
             is_retryable = line.startswith((b"-TRYAGAIN", b"-ERR max number of clients"))
             raise (Refused if is_retryable else Rejected)(line[:300].decode())
