@@ -25,7 +25,7 @@ use tokio_util::sync::CancellationToken;
 use crate::inbox::{Event, Receivers, Submission};
 use crate::memory::MemorySizes;
 use crate::node_metrics::NodeMetrics;
-use crate::pending::{Pending, reply_bytes};
+use crate::pending::{Pending, reply_bytes, reply_room};
 use crate::shared::{Shared, Snapshot};
 use crate::spans::Spans;
 use crate::transport::Transport;
@@ -103,6 +103,8 @@ impl Driver {
                 () = &mut timer => {}
             }
             let is_tick = Instant::now() >= next_tick;
+            self.node
+                .set_reply_room(reply_room(client_memory::global()));
             // Messages that have waited come before the tick, which would otherwise take a slow round for silent peers.
             self.step_events(event)?;
             if is_tick {

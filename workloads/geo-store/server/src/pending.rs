@@ -63,7 +63,9 @@ impl Pending {
         let Some(slot @ None) = waiting.results.get_mut((id - first) as usize) else {
             return;
         };
-        if waiting.is_read_only && is_overdrawn(&self.memory) && reply_bytes(&result) > SMALL_BYTES
+        if waiting.is_read_only
+            && reply_room(&self.memory) == 0
+            && reply_bytes(&result) > SMALL_BYTES
         {
             let exhausted = Exhausted(Use::Reply);
             exhausted.record();
@@ -83,11 +85,12 @@ impl Pending {
     }
 }
 
-/// Whether large results must be dropped. Those of other members arrive whether or not there is room.
-/// A client that reserved its reply is counted twice for a moment, and reservations take at most
-/// three quarters of the limit. So such clients alone never reach this bound.
-fn is_overdrawn(memory: &ClientMemory) -> bool {
-    memory.used(Use::Reply) > memory.limit(Use::Reply) / 2 * 3
+/// The bytes that replies may take before large reads are refused. A read that has waited for other
+/// members ends whether or not there is room, so the budget can be overdrawn by half. A client that
+/// reserved its reply is counted twice for a moment, but reservations take at most three quarters of
+/// the budget, so such clients alone are never refused.
+pub fn reply_room(memory: &ClientMemory) -> usize {
+    (memory.limit(Use::Reply) / 2 * 3).saturating_sub(memory.used(Use::Reply))
 }
 
 /// The approximate memory of the values and Redis replies in a result.

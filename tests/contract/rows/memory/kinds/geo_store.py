@@ -29,7 +29,7 @@ def listeners(is_full: bool) -> list[Listener]:
     # Each runtime thread can have one reply that it has yet to count.
     overdraft = (os.cpu_count() or 1) * MB
     if is_full:
-        # The replies of other members may overdraw the 38.4 MiB for replies by half.
+        # Reads that wait for other members may overdraw the 38.4 MiB for replies by half.
         overdraft += 20 * MIB
     resp = [
         SlowReaders("gets", MB, Resp(["GET", "large"]), overdraft=overdraft),

@@ -14,7 +14,7 @@ use super::message::Message;
 use super::peer::Peer;
 use super::pending::{Accepted, Origin};
 use super::state::Node;
-use crate::api::{Command, ReadLevel};
+use crate::api::{Command, Error, ReadLevel};
 use crate::causal::Partition;
 use crate::partition_set::PartitionSet;
 use crate::pipeline::Publication;
@@ -24,11 +24,19 @@ use crate::redis::{self, LocalKeyspace, Replies, SLOW_STEP};
 const MAX_HOPS: u32 = 2;
 /// The most report rounds for which a returning replica waits for the others to notice it.
 const TAKEOVER_ROUNDS: u64 = 5;
+/// Replies of at most this size are never refused for lack of memory.
+const SMALL_REPLY_BYTES: usize = 64 << 10;
 
 impl<S: Read> Node<S> {
     /// Shares the cursors and the script clock with the Redis listener.
     pub fn set_redis_state(&mut self, shared: Arc<redis::Shared>) {
         self.redis = shared;
+    }
+
+    /// Limits the Redis replies until the next call. All reads that wait for one barrier run in the
+    /// same round, so the shell cannot hold them back. Once the room is used, large ones are refused.
+    pub fn set_reply_room(&mut self, bytes: usize) {
+        self.pending.reply_room = Some(bytes);
     }
 
     pub(super) fn is_yielding(&self) -> bool {
@@ -212,6 +220,15 @@ impl<S: Read> Node<S> {
             self.pending.awaiting_index.insert(pipeline.key_hash);
             self.await_index(accepted);
             return Ok(());
+        }
+        if let Some(room) = &mut self.pending.reply_room {
+            let has_no_effect = pipeline.writes == 0 && deltas.is_empty() && published.is_empty();
+            if *room == 0 && has_no_effect && replies.output.len() > SMALL_REPLY_BYTES {
+                let reason = "the memory for replies is full; look for clients that read slowly, or raise the memory request";
+                self.respond(accepted.origin, Err(Error::Unavailable(reason.into())));
+                return Ok(());
+            }
+            *room = room.saturating_sub(replies.output.len());
         }
         replies.is_temporary = replies.is_remote
             && (allowed != scope
