@@ -162,7 +162,7 @@ pub const PARTS: &[Part] = &[
     ] },
     Part { name: "contract", about: "the contract table", steps: &[
         step("processes", 70, Processes("--ignored the_contract_holds")),
-        step("memory", 15, Processes("--ignored no_load_passes_the_advised_memory_limit")),
+        step("memory", 22, Processes("--ignored no_load_passes_the_advised_memory_limit")),
         step("kubernetes", 30, KubernetesWith(KUBERNETES_CELLS, "--ignored contract_table::")),
     ] },
     Part { name: "recovery", about: "restores, and failures of the operator and of etcd", steps: &[
