@@ -54,11 +54,11 @@ impl TokenSecret {
             .as_ref()
             .and_then(|it| it.generated_secret.clone());
         let admin = pool.secret(auth::ADMIN_TOKEN_VOLUME).map(str::to_owned);
-        let own = upstream.into_iter().chain(admin);
         tokens
             .map(|token| Self::named(pool, token))
             .chain(Self::passwords(pool))
-            .chain(own.map(|name| Self::new(&pool.owner, name)))
+            .chain(admin.map(|name| Self::for_clients(&pool.owner, name, &[Self::KEY])))
+            .chain(upstream.map(|name| Self::new(&pool.owner, name)))
     }
 
     /// The clients' passwords, unless they are in a Secret of the user.
