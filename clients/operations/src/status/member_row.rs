@@ -4,7 +4,6 @@ use std::fmt;
 
 use quorate_plan::{NO_ZONE, ZONE, ZONE_ANNOTATION};
 use quorate_resource_client::{Member, container_status, containers, main_container};
-use quorate_wire::cache::CacheMemberStatus;
 use quorate_wire::{GroupStatus, MemberState, MemberStatus};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -189,13 +188,6 @@ impl MemberRow {
     /// The kind's own part of its status.
     pub fn kind_status<T: DeserializeOwned>(&self) -> Option<T> {
         T::deserialize(self.status.as_ref()?.kind_status.as_ref()?).ok()
-    }
-
-    /// Whether it has answered as the primary of a Cache's shard.
-    pub fn is_cache_primary(&self) -> bool {
-        let status = self.kind_status::<CacheMemberStatus>();
-        let assignment = status.and_then(|it| it.shard_assignment());
-        assignment.is_some_and(|it| it.is_primary)
     }
 
     /// The value of an integer gauge without labels.

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use fastrand::Rng;
-use quorate_wire::cache::{CacheMemberStatus, ShardAssignment};
 use quorate_wire::{
     ConfigurationStatus, ConfiguredMember, GroupRequest, GroupStatus, MemberState, MemberStatus,
     Role, STATUS_VERSION, Suffrage,
@@ -13,6 +12,7 @@ use serde_json::{Value, json};
 
 use super::group::{FakeGroup, Id, RequestError, format_id, parse_id};
 use super::kind_status;
+use super::{ShardAssignment, shard_assignment};
 use crate::{AnyKind, Object, Voters, component};
 
 #[derive(Clone, Debug)]
@@ -456,12 +456,6 @@ pub fn healthy_group(members: Vec<ConfiguredMember>) -> GroupStatus {
             members,
         },
     }
-}
-
-fn shard_assignment(status: &MemberStatus) -> Option<ShardAssignment> {
-    let own: CacheMemberStatus =
-        serde::Deserialize::deserialize(status.kind_status.as_ref()?).ok()?;
-    own.shard_assignment()
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use anyhow::{Context, Result, bail};
 use futures::{StreamExt, stream};
 use quorate_resource_client::{Access, Member};
+use quorate_wire::cache::CacheMemberStatus;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio_rustls::TlsConnector;
 
@@ -13,6 +14,15 @@ use crate::status::reader::{MAX_CONCURRENT_READS, Reader};
 
 const SOURCE: &str = "replication lag";
 const MAX_REPLY_BYTES: u64 = 1 << 20;
+
+impl MemberRow {
+    /// Whether it has answered as the primary of a Cache's shard.
+    pub fn is_cache_primary(&self) -> bool {
+        let status = self.kind_status::<CacheMemberStatus>();
+        let assignment = status.and_then(|it| it.shard_assignment());
+        assignment.is_some_and(|it| it.is_primary)
+    }
+}
 
 pub(super) async fn set_replica_lag(reader: &Reader<'_>, access: &Access, rows: &mut [MemberRow]) {
     if access.resource()["kind"] != "Cache" {
