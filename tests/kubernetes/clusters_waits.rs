@@ -4,7 +4,6 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, RunningCluster, lock_machine};
-use crate::crashes::expect_fatal_errors;
 use crate::install::{SYSTEM, install_crds, install_default_operator_chart};
 use crate::raft_fixture::RaftFixture;
 
@@ -52,7 +51,6 @@ fn an_init_container_fails(cluster: &Cluster) -> Result<()> {
         .get(&["deployment", "quorate-operator"])?;
     let image = &operator["spec"]["template"]["spec"]["containers"][0]["image"];
     let namespace = cluster.create_namespace("init")?;
-    expect_fatal_errors(&namespace.namespace);
     let init = json!({ "name": "inject", "image": image, "command": ["quorate-operator", "--no-such-flag"] });
     let overrides = json!({ "spec": { "initContainers": [init] } });
     let demo = create(

@@ -6,16 +6,17 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use quorate_faults::{CrashCause, CrashLog};
+use quorate_faults::{CrashCause, CrashLog, MemberCrash};
 use serde_json::Value;
 
-/// The namespaces in which the running test causes fatal errors.
-static EXPECTED: Mutex<Vec<String>> = Mutex::new(Vec::new());
+/// The namespaces in which the running test causes fatal errors, each with a part of the message.
+static EXPECTED: Mutex<Vec<(String, &str)>> = Mutex::new(Vec::new());
 
-/// Declares that the test makes members in this namespace exit with an error. A panic still fails it.
-pub fn expect_fatal_errors(namespace: &str) {
+/// Declares that the test makes members in this namespace exit with an error that contains
+/// `message`. A panic or any other error still fails it.
+pub fn expect_fatal_errors(namespace: &str, message: &'static str) {
     let mut expected = EXPECTED.lock().unwrap_or_else(PoisonError::into_inner);
-    expected.push(namespace.to_owned());
+    expected.push((namespace.to_owned(), message));
 }
 
 /// Watches the pods of all namespaces.
@@ -93,9 +94,14 @@ impl CrashWatch {
         };
         let expected =
             std::mem::take(&mut *EXPECTED.lock().unwrap_or_else(PoisonError::into_inner));
+        let is_expected = |crash: &MemberCrash| {
+            expected.iter().any(|(namespace, message)| {
+                *namespace == crash.namespace && crash.message.contains(message)
+            })
+        };
         let unexpected = log
             .crashes()
-            .filter(|it| it.cause == CrashCause::Bug || !expected.contains(&it.namespace));
+            .filter(|it| it.cause == CrashCause::Bug || !is_expected(it));
         unexpected
             .map(|it| format!("{}/{it}", it.namespace))
             .collect()

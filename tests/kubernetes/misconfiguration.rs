@@ -10,7 +10,7 @@ use crate::raft_fixture::RaftFixture;
 pub fn check_mistakes_are_reported(cluster: &Cluster) -> Result<()> {
     let cluster = &cluster.create_namespace("mistakes")?;
     // A member refuses to start with an invalid certificate.
-    crate::crashes::expect_fatal_errors(&cluster.namespace);
+    crate::crashes::expect_fatal_errors(&cluster.namespace, "holds no certificate");
     let quota = json!({
         "apiVersion": "v1", "kind": "ResourceQuota", "metadata": { "name": "few" },
         "spec": { "hard": { "pods": "1" } },

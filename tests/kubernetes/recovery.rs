@@ -223,7 +223,10 @@ fn check_reverted_issuer_change(resource: &Resource) -> Result<()> {
 
 fn check_rebuild(cluster: &Cluster) -> Result<()> {
     // A member refuses to start on a volume of the old cluster.
-    crate::crashes::expect_fatal_errors(&cluster.namespace);
+    crate::crashes::expect_fatal_errors(
+        &cluster.namespace,
+        "the data in this folder belongs to cluster",
+    );
     let resource = apply(cluster, "lost", json!({}))?;
     kv(&resource, "put key value")?;
     cluster.kubectl(&[

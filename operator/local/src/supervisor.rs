@@ -355,17 +355,18 @@ impl Supervisor {
         };
         // Applications exit with all kinds of codes after SIGTERM.
         if has_failed && !self.runs_application() {
-            self.record_termination(exit);
+            let cause = self.record_termination(exit);
             self.write_report();
             self.node.notify(format!(
-                "{} ended with {exit} while it was stopping (log: {})",
+                "{} ended with {exit} while it was stopping (log: {}){cause}",
                 self.key.name,
                 self.files.log().display()
             ));
         }
     }
 
-    fn record_termination(&mut self, exit: Exit) {
+    /// Returns the member's last error as a suffix for the notice of its exit, or an empty text.
+    fn record_termination(&mut self, exit: Exit) -> String {
         let (code, signal) = match exit {
             Exit::Code(code) => (code, None),
             // The exit code, as a container runtime reports it.
@@ -380,6 +381,10 @@ impl Supervisor {
             "exitCode": code, "signal": signal, "reason": reason, "finishedAt": now(),
             "message": message,
         } }));
+        // A member prints its name before the error that ends it.
+        let mut lines = message.iter().flat_map(|it| it.lines());
+        let error = lines.rfind(|line| line.starts_with("quorate-"));
+        error.map(|it| format!("; {it}")).unwrap_or_default()
     }
 
     fn record_exit(&mut self, exit: Exit, delay: Duration) {
@@ -389,11 +394,11 @@ impl Supervisor {
             ready: false,
             alive: true,
         };
-        self.record_termination(exit);
+        let cause = self.record_termination(exit);
         let log = self.files.log().display();
         if delay.is_zero() {
             self.node.notify(format!(
-                "{} ended with {exit}: restarted (log: {log})",
+                "{} ended with {exit}: restarted (log: {log}){cause}",
                 self.key.name
             ));
             self.waiting("Restarting", format!("ended with {exit}"));
@@ -407,7 +412,8 @@ impl Supervisor {
                 "ended with {exit} soon after its start{hint}; next try in {} ms; see {log}",
                 delay.as_millis()
             );
-            self.node.notify(format!("{} {message}", self.key.name));
+            self.node
+                .notify(format!("{} {message}{cause}", self.key.name));
             self.waiting("CrashLoopBackOff", message);
         }
     }

@@ -42,7 +42,7 @@ fn lose_quorum(host: &mut Host, kind: &'static Kind) -> Result<()> {
         host.up
             .as_ref()
             .context("no local host")?
-            .expect_fatal_errors();
+            .expect_fatal_errors("the data in this folder belongs to cluster");
     }
     let demo = Resource::new(host, kind, "demo");
     let second = Resource {

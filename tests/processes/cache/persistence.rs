@@ -23,7 +23,7 @@ fn crashes_and_restores_return_to_one_point_in_time() -> Result<()> {
     let spec = json!({ "persistence": { "intervalSeconds": 1, "appendOnly": false }, "backup": { "volume": { "claimName": "backups" } } });
     let cache = Cache::of(&spec, tempfile::tempdir()?)?;
     // A member refuses to start from a corrupt snapshot.
-    cache.up.expect_fatal_errors();
+    cache.up.expect_fatal_errors("a block fails its checksum");
     cache.run_python("persistence.py crashes")
 }
 

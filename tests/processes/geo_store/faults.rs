@@ -42,7 +42,7 @@ fn a_full_disk_refuses_writes_serves_reads_and_catches_up() -> Result<()> {
     })?;
     load.measure_fault("a disk fills up at once", Expect::Service, || {
         // The write that finds the disk full ends the member.
-        store.up.expect_fatal_errors();
+        store.up.expect_fatal_errors("No space left on device");
         disk.inject(&volume, Fault::FreeSpace(0))?;
         load.wait_served_during_fault()?;
         disk.heal();

@@ -72,7 +72,7 @@ fn a_leader_with_a_frozen_or_full_disk_steps_down() -> Result<()> {
 fn a_leader_with_a_failing_disk_slow_disk_or_slow_cpu_steps_down() -> Result<()> {
     let spec = Spec::default();
     let (mut cluster, disk) = Cluster::start_on_disk("slow", &spec, &[], CAPACITY_BYTES)?;
-    cluster.up.expect_fatal_errors();
+    cluster.up.expect_fatal_errors("Input/output error");
     let result = degrade_leader_disk(&mut cluster, &disk, Fault::Eio, &["PodNotStarting"])
         // Under many writes a slow disk briefly looks stalled.
         .and_then(|()| degrade_leader_disk(&mut cluster, &disk, SLOW, &["DiskSlow", "DiskStalled"]))

@@ -11,7 +11,8 @@ const REBUILD: &str = "quorate rebuild raftcluster/demo --from demo-rcl-2";
 fn a_survivor_starts_a_new_cluster_that_refuses_the_old_members() -> Result<()> {
     let host = LocalHost::start("RaftCluster")?;
     // A member refuses to start on a volume of the old cluster.
-    host.up.expect_fatal_errors();
+    host.up
+        .expect_fatal_errors("the data in this folder belongs to cluster");
     host.create(json!({}))?;
     let revision = host.sh("quorate kv put key before")?;
     ensure!(host.sh(&format!("quorate kv get key --at {}", host.endpoints()?[2]))? == "before");
@@ -41,7 +42,7 @@ fn a_survivor_starts_a_new_cluster_that_refuses_the_old_members() -> Result<()> 
 
     let first = &host.up.members()?[..1];
     host.sh(&format!(
-        "mv {data}-0 new; mv old {data}-0; kill -9 {}",
+        "kill -STOP {0}; mv {data}-0 new; mv old {data}-0; kill -9 {0}",
         first[0].pid
     ))?;
     host.up.wait("the old member is refused", DEADLINE, || {

@@ -5,25 +5,15 @@ use std::path::Path;
 
 use quorate_faults::CrashCause;
 
-/// The lines of `up`'s output that report an unexpected crash, or a panic of its own.
-pub(crate) fn in_output(output: &str, expects_fatal_errors: bool) -> Vec<&str> {
+/// The lines of `up`'s output that report an unexpected crash, or a panic of its own. The line of a
+/// fatal error ends with the member's message.
+pub(crate) fn in_output(output: &str, is_expected: impl Fn(&str) -> bool) -> Vec<&str> {
     let is_unexpected = |line: &&str| match exit_code(line).and_then(CrashCause::of) {
         Some(CrashCause::Bug) => true,
-        Some(CrashCause::FatalError) => !expects_fatal_errors,
+        Some(CrashCause::FatalError) => !is_expected(line),
         None => line.contains(" panicked at "),
     };
     output.lines().filter(is_unexpected).collect()
-}
-
-/// Adds the last error in the member's log to a line of [`in_output`], which ends with the log's path.
-pub(crate) fn with_cause(line: &str) -> String {
-    let path = line.rsplit(' ').next().unwrap_or("").trim_end_matches(')');
-    let log = std::fs::read(path).unwrap_or_default();
-    let log = String::from_utf8_lossy(&log);
-    match log.lines().rfind(|line| line.starts_with("quorate-")) {
-        Some(error) => format!("{line}\n    {error}"),
-        None => line.to_owned(),
-    }
 }
 
 fn exit_code(line: &str) -> Option<i64> {
@@ -64,15 +54,16 @@ mod tests {
     #[test]
     fn kills_and_expected_exits_are_not_crashes() {
         let output = "a-0 ended with signal 9: restarted (log: a-0.log)\n\
-            a-1 ended with exit code 70 soon after its start; next try in 200 ms\n\
-            a-2 ended with exit code 101: restarted (log: a-2.log)\n\
+            a-1 ended with exit code 70 soon after its start; next try in 200 ms; quorate-a: disk full\n\
+            a-2 ended with exit code 101: restarted (log: a-2.log); quorate-a: disk full\n\
             a-3 ended with signal 11 while it was stopping (log: a-3.log)\n\
-            a-4 ended with exit code 0: restarted (log: a-4.log)";
-        let pods = |expected| {
-            let crashes = in_output(output, expected).into_iter();
+            a-4 ended with exit code 0: restarted (log: a-4.log)\n\
+            a-5 ended with exit code 78: restarted (log: a-5.log); quorate-a: port in use";
+        let pods = |expected: &str| {
+            let crashes = in_output(output, |line| line.contains(expected)).into_iter();
             crashes.map(|line| &line[..3]).collect::<Vec<_>>()
         };
-        assert_eq!(pods(false), ["a-1", "a-2", "a-3"]);
-        assert_eq!(pods(true), ["a-2", "a-3"]);
+        assert_eq!(pods("damaged"), ["a-1", "a-2", "a-3", "a-5"]);
+        assert_eq!(pods("disk full"), ["a-2", "a-3", "a-5"]);
     }
 }

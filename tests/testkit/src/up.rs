@@ -6,7 +6,7 @@ use std::io::Read;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
@@ -34,7 +34,8 @@ pub struct Up {
     pub is_insecure: bool,
     /// Reads `log` from this `Up`'s first line on, also after the test has deleted the folder.
     output: File,
-    expects_fatal_errors: AtomicBool,
+    /// Parts of the messages with which members may exit.
+    expected_errors: Mutex<Vec<&'static str>>,
 }
 
 /// A member as `quorate get pods` and the resource's status show it.
@@ -77,7 +78,7 @@ impl Up {
             env: Vec::new(),
             is_insecure,
             output,
-            expects_fatal_errors: AtomicBool::new(false),
+            expected_errors: Mutex::default(),
         };
         up.start_again()?;
         Ok(up)
@@ -183,21 +184,25 @@ impl Up {
         serde_json::from_value(list["items"].take()).context("the list has no items")
     }
 
-    /// Declares that the test makes members exit with an error, for example by breaking a disk. A
-    /// panic still fails it.
-    pub fn expect_fatal_errors(&self) {
-        self.expects_fatal_errors.store(true, Ordering::Relaxed);
+    /// Declares that the test makes members exit with an error that contains `message`, for example
+    /// by breaking a disk. A panic or any other error still fails it.
+    pub fn expect_fatal_errors(&self, message: &'static str) {
+        let mut expected = self
+            .expected_errors
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        expected.push(message);
     }
 
     /// Describes the unexpected crashes in the output since the last call.
-    fn read_crashes(&mut self, expects_fatal_errors: bool) -> Vec<String> {
+    fn read_crashes(&mut self, is_expected: impl Fn(&str) -> bool) -> Vec<String> {
         let mut output = Vec::new();
         if let Err(error) = self.output.read_to_end(&mut output) {
             return vec![format!("cannot read {}: {error}", self.log.display())];
         }
         let output = String::from_utf8_lossy(&output);
-        let exits = crashes::in_output(&output, expects_fatal_errors);
-        exits.into_iter().map(crashes::with_cause).collect()
+        let exits = crashes::in_output(&output, is_expected);
+        exits.into_iter().map(str::to_owned).collect()
     }
 
     /// Fails, with the end of its log, if any pod's process has exited.
@@ -376,15 +381,19 @@ fn conditions(resource: &Value) -> String {
 
 impl Drop for Up {
     fn drop(&mut self) {
-        let expects_fatal_errors = *self.expects_fatal_errors.get_mut();
-        let mut crashes = self.read_crashes(expects_fatal_errors);
+        let expected = self
+            .expected_errors
+            .get_mut()
+            .map(std::mem::take)
+            .unwrap_or_default();
+        let mut crashes = self.read_crashes(|line| expected.iter().any(|it| line.contains(it)));
         if self.child.is_some()
             && let Err(error) = self.stop(Signal::TERM, Duration::from_secs(30))
         {
             eprintln!("{error:#}");
         }
         // The test may have unmounted or deleted the volumes by now, so only a panic counts.
-        crashes.extend(self.read_crashes(true));
+        crashes.extend(self.read_crashes(|_| true));
         crashes.extend(crashes::panics_in_logs(&self.state));
         if crashes.is_empty() {
             return;

@@ -63,7 +63,7 @@ fn no_space(host: &mut Host, kind: &'static Kind) -> Result<()> {
     }
     // A member exits if one of its writes fails before it has released the ballast.
     if let Some(up) = &demo.host.up {
-        up.expect_fatal_errors();
+        up.expect_fatal_errors("No space left on device");
     }
     // The first member starts on a full disk, and the others' disks fill under them.
     while_killed(demo, 1, || volumes.fill(0))?;

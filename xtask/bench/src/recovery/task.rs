@@ -38,8 +38,6 @@ pub fn run(subject: &Subject, binaries: &Path, folder: &Path, out: &mut Output) 
     }
     let arguments = Vec::from_iter(files.iter().flat_map(|file| ["-f", file]));
     let up = Up::start(&binaries.join("quorate"), &folder.join("s"), &arguments)?;
-    // The report counts the OOM kills instead.
-    up.expect_fatal_errors();
     let resource = Resource {
         up,
         subject,
