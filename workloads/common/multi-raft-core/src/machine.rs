@@ -25,6 +25,21 @@ pub trait StateMachine: Debug + Send + Sync + 'static {
     /// not decode the command. A new command, and a new field of an existing one, need a new level.
     fn required_level(&self, command: &Bytes) -> Result<u32, StateError>;
 
+    /// The lowest feature level that this build serves: the newest level of the previous release.
+    ///
+    /// A group below it, whether new, restored or upgraded, raises its level through the log. Until a
+    /// member has applied the raise, it is not ready, refuses writes with [`Refused::NoLeader`] and
+    /// holds linearizable reads. A [`crate::metadata::Controller`] never sees a lower level, and
+    /// learns of no leader until then.
+    ///
+    /// A kind that states a minimum needs no level check up to it in code that proposes or serves.
+    /// [`Self::apply`] keeps its checks of [`Txn::level`], because it replays older entries, and
+    /// state that was stored at a lower level must stay readable. The minimum must not exceed
+    /// [`crate::Config::feature_level`].
+    fn min_level(&self) -> u32 {
+        crate::FIRST_LEVEL
+    }
+
     /// Whether the command is refused while free space is below the reserve. Commands that free
     /// space, end accepted work, take a backup or keep leases alive must pass.
     fn needs_space(&self, command: &Bytes) -> bool;

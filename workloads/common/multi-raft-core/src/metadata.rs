@@ -6,6 +6,7 @@
 //!
 //! # Ordering
 //! - The feature level arrives before the leader, so a new active controller knows which commands it may propose.
+//! - No leader arrives while the group is below [`StateMachine::min_level`].
 //! - The state arrives before a proposal's outcome, and already reflects the proposal.
 //! - A read returns the state as of the read index or later.
 
@@ -98,7 +99,7 @@ pub type State<C> = <<C as Controller>::Machine as Machine>::State;
 pub enum Input<S, E> {
     /// The deadline has passed.
     Tick,
-    /// The group's feature level, as the local member has applied it.
+    /// The group's feature level, as the local member has applied it, but at least [`StateMachine::min_level`].
     Level(u32),
     /// The names of the group's members, each with whether it is reachable and caught up. Only the leader reports `false`.
     Members(Vec<(String, bool)>),
@@ -253,10 +254,12 @@ impl<C: Controller> Driver<C> {
         let in_sync = members
             .iter()
             .map(|member| (member.name.clone(), member.caught_up != Some(false)));
+        let min_level = C::Machine::default().min_level();
         let leader = members
             .iter()
-            .find(|member| Some(&member.id) == status.leader.as_ref());
-        self.step(Input::Level(status.level), now);
+            .find(|member| Some(&member.id) == status.leader.as_ref())
+            .filter(|_| status.level >= min_level);
+        self.step(Input::Level(status.level.max(min_level)), now);
         self.step(Input::Members(in_sync.collect()), now);
         self.step(Input::Leader(leader.map(|it| it.name.clone())), now);
         if self.delivered != Some(status.applied)
@@ -338,6 +341,10 @@ mod tests {
         fn apply(&self, txn: &mut Txn<'_, '_>, _: u64, value: Bytes) -> Result<Bytes, StateError> {
             txn.put(b"value", value.clone());
             Ok(value)
+        }
+
+        fn min_level(&self) -> u32 {
+            2
         }
 
         fn needs_space(&self, _: &Bytes) -> bool {
@@ -479,6 +486,10 @@ mod tests {
             driver.on_status(Some(&status), &store(&[7]), NOW);
             assert_eq!(actions(&mut driver), expected[..inputs]);
         }
+        status.level = 1;
+        driver.on_status(Some(&status), &store(&[7]), NOW);
+        let below_minimum = ["Level(2)", expected[1], "Leader(None)"];
+        assert_eq!(actions(&mut driver), below_minimum);
         driver.on_status(None, &store(&[7]), NOW);
         assert_eq!(actions(&mut driver), ["Leader(None)"]);
     }

@@ -28,6 +28,8 @@ pub(crate) struct Shared {
     pub config: Config,
     /// Checks commands before they are proposed.
     pub machine: Option<Arc<dyn StateMachine>>,
+    /// See [`StateMachine::min_level`]; 0 until the machine is set.
+    pub min_level: u32,
     pub id: MemberId,
     pub health: HealthMonitor,
     pub load: Load,
@@ -73,6 +75,7 @@ impl Shared {
         Self {
             config,
             machine: None,
+            min_level: 0,
             id,
             health: HealthMonitor::default(),
             load: Load::default(),

@@ -119,7 +119,13 @@ impl Group {
         Ok(())
     }
 
-    fn forward(&self, leader: MemberId, id: u64, command: Bytes, ctx: &mut StepContext<'_>) {
+    pub(super) fn forward(
+        &self,
+        leader: MemberId,
+        id: u64,
+        command: Bytes,
+        ctx: &mut StepContext<'_>,
+    ) {
         let term = self.raft.term();
         if planted!(ForwardResent) {
             let again = PeerBody::Forward {
@@ -176,6 +182,10 @@ impl Group {
 
     /// Has the state machine validate a write, and records the required feature level in the command.
     fn checked(&self, mut body: Body, ctx: &StepContext<'_>) -> Result<Body, Refused> {
+        if matches!(body, Body::Write { .. }) && self.level < ctx.shared.min_level {
+            // The raise is under way, so the client retries as it does during an election.
+            return Err(self.no_leader());
+        }
         if let Body::Write { command, level, .. } = &mut body
             && let Some(machine) = &ctx.shared.machine
         {
@@ -226,14 +236,8 @@ impl Group {
     ) -> Result<(), Refused> {
         self.check_free_space(&body, ctx)?;
         self.check_level(&body, ctx)?;
-        let leader_time = if planted!(SessionsByOwnClock) {
-            ctx.now
-        } else {
-            self.raft.leader_time(ctx.now).unwrap_or_default()
-        };
-        let leader_time_ms = u64::try_from(leader_time.as_millis()).unwrap_or(u64::MAX);
         let command = Command {
-            leader_time_ms,
+            leader_time_ms: self.leader_time_ms(ctx),
             body,
         }
         .encode();
@@ -248,6 +252,15 @@ impl Group {
         Ok(())
     }
 
+    pub(super) fn leader_time_ms(&self, ctx: &StepContext<'_>) -> u64 {
+        let leader_time = if planted!(SessionsByOwnClock) {
+            ctx.now
+        } else {
+            self.raft.leader_time(ctx.now).unwrap_or_default()
+        };
+        u64::try_from(leader_time.as_millis()).unwrap_or(u64::MAX)
+    }
+
     fn read(
         &mut self,
         correlation_id: CorrelationId,
@@ -259,6 +272,9 @@ impl Group {
     }
 
     pub(super) fn release_reads(&mut self, ctx: &mut StepContext<'_>) {
+        if self.level < ctx.shared.min_level {
+            return;
+        }
         for correlation_id in self.reads.release(self.raft.applied()) {
             ctx.shared.release(0);
             ctx.reply(correlation_id, Reply::Ready);

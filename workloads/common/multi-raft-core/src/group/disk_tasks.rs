@@ -2,7 +2,7 @@
 
 use quorate_raft::{Entry, Index, Input as CoreInput, MemberId, SnapshotMeta, Term};
 
-use super::{FIRST_LEVEL, Group, send_config};
+use super::{Group, send_config};
 use crate::apply::removed_members;
 use crate::message::PeerBody;
 use crate::planted::planted;
@@ -80,10 +80,10 @@ impl Group {
                 remaining,
                 ..
             } => {
-                if notified || level > self.level {
+                if notified {
                     ctx.replica_changed();
                 }
-                self.level = level.max(FIRST_LEVEL);
+                self.set_level(level, ctx);
                 self.applied(index, outcomes, remaining, ctx);
             }
             TaskResult::Flushed { applied } => {
@@ -120,7 +120,7 @@ impl Group {
                 removed,
                 level,
             } => {
-                self.level = level.max(FIRST_LEVEL);
+                self.set_level(level, ctx);
                 self.installed(meta, removed, ctx);
             }
             TaskResult::OffloadedWritten { file, blocks } => {

@@ -6,6 +6,7 @@ mod catch_up;
 mod clients;
 mod disk_tasks;
 mod force_quorum;
+mod level;
 mod lifecycle;
 mod peers;
 mod quiescence;
@@ -16,7 +17,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use quorate_raft::{
     Configuration, CorrelationId, Effect as Core, Entry, Index, Input as CoreInput, MemberAddress,
-    MemberId, Now, Payload, Position, Raft, Role, TransferOutcome, WriteId,
+    MemberId, Now, Payload, Position, Raft, Role, Term, TransferOutcome, WriteId,
 };
 
 use crate::compaction::Compaction;
@@ -38,8 +39,7 @@ use lifecycle::Lifecycle;
 use quiescence::Activity;
 use status::Lag;
 
-/// The feature level of a group that was never raised.
-pub const FIRST_LEVEL: u32 = 1;
+pub use level::FIRST_LEVEL;
 
 /// The initial state of a group.
 pub(crate) struct GroupInit {
@@ -97,6 +97,8 @@ pub(crate) struct Group {
     auto_transfer: AutoTransfer,
     /// The feature level as applied on this member.
     level: u32,
+    /// When this member last proposed the minimum level.
+    raise_proposed: Option<(Term, Now)>,
     /// The log index of `configuration`.
     configuration_index: Index,
     /// See [`crate::Config::metadata_group`].
@@ -151,6 +153,7 @@ impl Group {
             durable_start: log_start.index,
             auto_transfer: AutoTransfer::default(),
             level: level.max(FIRST_LEVEL),
+            raise_proposed: None,
             configuration_index,
             is_data,
             lifecycle: Lifecycle {
@@ -266,6 +269,7 @@ impl Group {
         if let Some(correlation_id) = self.reads.begin(ctx.shared, ctx.now) {
             self.step_raft(CoreInput::Read { correlation_id }, ctx);
         }
+        self.raise_to_min_level(ctx);
         self.update_holds(ctx);
         self.update_lag(ctx);
         let mut effects = Vec::new();

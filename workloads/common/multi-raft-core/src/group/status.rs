@@ -9,7 +9,7 @@ use super::{Group, is_member};
 use crate::catch_up_status::{Work, WorkProgress};
 use crate::config::Config;
 use crate::replica::ReplicaStatus;
-use crate::step_context::StepContext;
+use crate::step_context::{Shared, StepContext};
 use crate::types::GroupId;
 
 /// A period in which a replica is beyond the lag bound.
@@ -123,9 +123,12 @@ impl Group {
             && lag <= config.lag_bound_entries
     }
 
-    /// Whether it can serve: a voter that has caught up.
-    pub(crate) fn ready(&self, config: &Config) -> bool {
-        !self.self_removed && self.raft.is_voter() && self.caught_up(config)
+    /// Whether it can serve: a voter that has caught up, at the minimum feature level or above.
+    pub(crate) fn ready(&self, shared: &Shared) -> bool {
+        !self.self_removed
+            && self.raft.is_voter()
+            && self.caught_up(&shared.config)
+            && self.level >= shared.min_level
     }
 
     /// What a restart of this member would interrupt.

@@ -110,6 +110,7 @@ impl Groups {
 
     /// From now on every write, local or forwarded, must pass [`crate::check_command`] with this machine.
     pub fn set_machine(&mut self, machine: Arc<dyn StateMachine>) {
+        self.shared.min_level = machine.min_level();
         self.shared.machine = Some(machine);
     }
 

@@ -43,7 +43,7 @@ impl Groups {
             && !self.is_left_behind()
             && self
                 .listed()
-                .all(|(_, group)| group.ready(&self.shared.config) || group.is_self_removed())
+                .all(|(_, group)| group.ready(&self.shared) || group.is_self_removed())
     }
 
     /// The ids of this member's groups.

@@ -18,13 +18,20 @@ const STEP: Duration = Duration::from_millis(5);
 
 /// A test state machine: `add KEY N` returns the new sum, and `fill KEY N` sets a value of N bytes.
 /// `return KEY N` responds with N bytes.
+/// `level KEY 0` responds with the level that it is applied at.
 /// `split KEY N` moves the key to the new group N. `delete KEY 0` is the only command that needs no space.
-#[derive(Debug)]
-pub struct Adder;
+#[derive(Debug, Default)]
+pub struct Adder {
+    pub min_level: u32,
+}
 
 impl StateMachine for Adder {
     fn required_level(&self, _: &Bytes) -> Result<u32, StateError> {
         Ok(0)
+    }
+
+    fn min_level(&self) -> u32 {
+        self.min_level
     }
 
     fn apply(
@@ -44,6 +51,9 @@ impl StateMachine for Adder {
         }
         if verb == "return" {
             return Ok(vec![7; number.parse().unwrap()].into());
+        }
+        if verb == "level" {
+            return Ok(txn.level().to_string().into());
         }
         if verb == "delete" {
             txn.delete(key.as_bytes());
@@ -219,7 +229,9 @@ impl Net {
         let Recovered {
             mut groups, log, ..
         } = recover(config, &member.identity, &disk, &member.store, now).unwrap();
-        groups.set_machine(Arc::new(Adder));
+        // Each build serves from the level of the build before it.
+        let min_level = feature_level - 1;
+        groups.set_machine(Arc::new(Adder { min_level }));
         member.running = Some(Running {
             status: ObservedStatus::of(&groups),
             groups,
@@ -491,7 +503,7 @@ impl Net {
         let context = Context {
             disk: &disk,
             store: &member.store,
-            machine: &Adder,
+            machine: &Adder::default(),
             feature_level: running.feature_level,
             group,
         };

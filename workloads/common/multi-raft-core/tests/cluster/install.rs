@@ -116,7 +116,7 @@ fn io_error_is_not_damage() {
     let context = Context {
         disk: &disk,
         store: &full,
-        machine: &Adder,
+        machine: &Adder::default(),
         feature_level: FIRST_LEVEL,
         group: GROUP,
     };
@@ -144,7 +144,7 @@ fn crash_at(net: &mut Net, point: u32) -> Crash {
     let context = Context {
         disk: &fs,
         store: &failing,
-        machine: &Adder,
+        machine: &Adder::default(),
         feature_level: FIRST_LEVEL,
         group: GROUP,
     };
@@ -207,7 +207,7 @@ fn fresh_receiver(net: &Net) -> (MemFs, MapStore, SnapshotFile) {
     let context = Context {
         disk: &fs,
         store: &store,
-        machine: &Adder,
+        machine: &Adder::default(),
         feature_level: FIRST_LEVEL,
         group: GROUP,
     };
@@ -223,7 +223,7 @@ fn fresh_receiver(net: &Net) -> (MemFs, MapStore, SnapshotFile) {
     let source = Context {
         disk: &from,
         store: &net.members["a"].store,
-        machine: &Adder,
+        machine: &Adder::default(),
         feature_level: FIRST_LEVEL,
         group: GROUP,
     };
@@ -273,7 +273,7 @@ fn unfinishable_install_leaves_the_state_untouched() {
     let context = Context {
         disk: &fs,
         store: &failing,
-        machine: &Adder,
+        machine: &Adder::default(),
         feature_level: FIRST_LEVEL,
         group: GROUP,
     };
@@ -302,7 +302,7 @@ fn corrupt_part_file_is_discarded_and_the_old_state_kept() {
     let context = Context {
         disk: &fs,
         store: &store,
-        machine: &Adder,
+        machine: &Adder::default(),
         feature_level: FIRST_LEVEL,
         group: GROUP,
     };

@@ -16,6 +16,11 @@ fn new(config: &mut Config) {
     config.feature_level = 2;
 }
 
+/// The build after `new`. Its minimum level is 2.
+fn newest(config: &mut Config) {
+    config.feature_level = 3;
+}
+
 /// A write that requires feature level `level`.
 fn new_write(level: u32) -> Request {
     let command = Bytes::from_static(b"add x 1");
@@ -108,4 +113,74 @@ fn newer_leader_refuses_commands_above_the_group_level() {
     let refused = start(1).err().unwrap().to_string();
     assert!(refused.contains("start a later version"), "{refused}");
     assert!(start(2).is_ok());
+}
+
+fn level(net: &Net, name: &str) -> u32 {
+    net.groups(name).status(GROUP).unwrap().level
+}
+
+#[test]
+fn a_new_group_starts_at_the_minimum_level() {
+    let mut net = Net::group_of(3, newest);
+    let leader = net.wait_leader();
+    assert_eq!(net.write_ok(&leader, None, "level x 0"), "2");
+}
+
+#[test]
+fn a_group_below_the_minimum_level_serves_only_after_the_raise() {
+    let mut net = Net::group_of(3, old);
+    let leader = net.wait_leader();
+    assert_eq!(net.write_ok(&leader, None, "add x 1"), "1");
+    net.configure = newest;
+    for name in ["a", "b", "c"] {
+        net.crash(name);
+    }
+    for name in ["a", "b", "c"] {
+        net.start(name);
+    }
+    let write = net.write("a", None, "add x 1");
+    assert!(matches!(write, Reply::Refused(Refused::NoLeader { .. })));
+    net.until("all members to be ready", |net| {
+        ["a", "b", "c"].into_iter().all(|name| {
+            let is_ready = net.groups(name).ready();
+            assert!(!is_ready || level(net, name) == 2, "{name}");
+            is_ready
+        })
+    });
+    assert_eq!(net.read("b", "x"), 1);
+    assert_eq!(net.write_ok("c", None, "level x 0"), "2");
+}
+
+#[test]
+fn a_follower_has_a_leader_of_the_previous_build_raise_the_level() {
+    let mut net = Net::group_of(3, new);
+    let leader = net.wait_leader();
+    assert_eq!(net.write_ok(&leader, None, "level x 0"), "0");
+    let follower = if leader == "a" { "b" } else { "a" };
+    install(&mut net, follower, newest);
+    net.until("the follower to be ready", |net| {
+        net.groups(follower).ready()
+    });
+    assert_eq!(net.leader(), Some(leader));
+    assert_eq!(net.write_ok(follower, None, "level x 0"), "2");
+
+    // The previous build knows that level, so a rollback still works.
+    install(&mut net, follower, new);
+    assert_eq!(net.write_ok(follower, None, "level x 0"), "2");
+}
+
+#[test]
+fn writes_and_reads_wait_while_the_raise_is_refused() {
+    // A leader that does not know the level refuses the raise.
+    let mut net = Net::group_of(3, old);
+    let leader = net.wait_leader();
+    let follower = if leader == "a" { "b" } else { "a" };
+    install(&mut net, follower, newest);
+    net.until("the follower to know the leader", |net| {
+        net.groups(follower).status(GROUP).unwrap().caught_up
+    });
+    assert!(is_refused(&net.write(follower, None, "add x 1")));
+    assert!(is_refused(&net.call(follower, Request::Read)));
+    assert!(!net.groups(follower).ready());
+    assert_eq!(level(&net, &leader), 1);
 }
