@@ -155,8 +155,8 @@ fn with_certificates_clients_speak_tls() -> Result<()> {
 /// The folder of the Python package confluent-kafka.
 fn confluent_kafka() -> Result<PathBuf> {
     cached(
-        "confluent-kafka-2.16.2",
-        "python3 -m pip install -q --target . confluent-kafka==2.16.2",
+        "confluent-kafka-2.17.0",
+        "python3 -m pip install -q --target . confluent-kafka==2.17.0",
     )
 }
 

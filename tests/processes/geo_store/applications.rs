@@ -14,10 +14,10 @@ const SOURCES: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
     "/../tests/processes/geo_store/suites/applications"
 );
-const INSTALL: &str = "python3 -m pip install --quiet --no-compile --target python django==5.2.20 django-redis==7.0.0 limits==5.8.0 redis==8.2.1 saq==0.26.4 channels-redis==4.3.0
+const INSTALL: &str = "python3 -m pip install --quiet --no-compile --target python django==6.1.4 django-redis==7.0.0 limits==5.8.0 redis==8.2.1 saq==0.26.5 channels-redis==4.3.0
 apt-get download -qq prometheus-redis-exporter
 dpkg -x prometheus-redis-exporter_*.deb exporter
-npm install --silent --ignore-scripts --prefix . ioredis@6.2.0 redis@6.4.0 keyv@5.6.0 @keyv/redis@5.1.6 rate-limiter-flexible@11.7.1";
+npm install --silent --ignore-scripts --prefix . ioredis@6.2.0 redis@6.4.0 keyv@6.3.0 @keyv/redis@6.3.0 rate-limiter-flexible@11.10.0";
 const REDIS_HOST: &str = "127.0.79.30";
 
 #[test]
@@ -59,7 +59,7 @@ fn a_backlog_of_100_000_due_jobs_is_moved_once() -> Result<()> {
 /// With fewer replicas than members, transactions and scripts span members.
 fn compare(replication_factor: u32) -> Result<()> {
     let (tools, folder) = (
-        cached("geo-store-applications-2", INSTALL)?,
+        cached("geo-store-applications-3", INSTALL)?,
         tempfile::tempdir()?,
     );
     let regions = json!([{ "name": "eu", "members": 3, "replicationFactor": replication_factor }]);

@@ -19,8 +19,8 @@ const SCRIPT: &str = concat!(
 fn no_request_crashes_a_member() -> Result<()> {
     quorate_requirements::require!(PIP);
     let libraries = cached(
-        "malformed-1",
-        "python3 -m pip install -q --no-compile --target . kafka-python==3.0.13 protobuf==6.33.0",
+        "malformed-2",
+        "python3 -m pip install -q --no-compile --target . kafka-python==3.0.13 protobuf==7.37.1",
     )?;
     let (count, seed) = if is_soak() {
         (5000, fastrand::u32(..))

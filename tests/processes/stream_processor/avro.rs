@@ -15,8 +15,8 @@ const COLUMNS: &str = "id BIGINT NOT NULL, paid BOOLEAN, ratio FLOAT, score DOUB
 #[ignore = "installs Confluent's client: make soak PART=processes/stream-processor"]
 fn avro_records_match_confluents_serializers() -> Result<()> {
     let python = cached(
-        "confluent-avro-2.16.2",
-        "python3 -m pip install -q --target . 'confluent-kafka[avro]==2.16.2'",
+        "confluent-avro-2.17.0",
+        "python3 -m pip install -q --target . 'confluent-kafka[avro]==2.17.0'",
     )?;
     let host = LocalHost::start("StreamProcessor")?;
     host.apply_document(json!({ "apiVersion": "quorate.dev/v1alpha1", "kind": "CommitLog", "metadata": { "name": "events" }, "spec": { "brokers": 1 } }))?;

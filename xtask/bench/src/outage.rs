@@ -39,8 +39,8 @@ impl Bench {
     pub fn run(&self, root: &Path) -> Result<()> {
         let binaries = self.bin_dir.clone().map_or_else(build_release, Ok)?;
         let confluent_kafka = cached(
-            "confluent-kafka-2.16.2",
-            "python3 -m pip install -q --target . confluent-kafka==2.16.2",
+            "confluent-kafka-2.17.0",
+            "python3 -m pip install -q --target . confluent-kafka==2.17.0",
         )?;
         let python_path = format!("{}:{}", redis_py_path()?, confluent_kafka.display());
         for kind in &self.kinds {

@@ -19,7 +19,7 @@ const EXPECTED: &str = include_str!("applications/expected.txt");
 fn applications_behave_as_on_redis() -> Result<()> {
     let _lock = lock_machine();
     let folder = cached(
-        "redis-applications-1",
+        "redis-applications-2",
         &format!("bash {SOURCES}/install.sh"),
     )?;
     let ((_cache, ours), redis) = (

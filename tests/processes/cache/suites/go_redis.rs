@@ -12,7 +12,7 @@ use crate::namespace::isolated;
 use crate::shell::{cached, run};
 
 const INSTALL: &str = r#"
-module=github.com/redis/go-redis/v9@v9.23.0
+module=github.com/redis/go-redis/v9@v9.24.1
 go mod download $module
 cp -rT --no-preserve=mode "$(go env GOMODCACHE)/$module" module
 go test -C module -c -o suite .
@@ -27,7 +27,7 @@ const SKIPPED: &str = "races should BLPop";
 #[test]
 #[ignore = "go-redis must be compiled, for minutes: make soak PART=clients/redis"]
 fn the_go_redis_suite_passes_except_for_known_failures() -> Result<()> {
-    let module = cached("go-redis-suite-9.23.0", INSTALL)?.join("module");
+    let module = cached("go-redis-suite-9.24.1", INSTALL)?.join("module");
     // Some tests connect to fixed ports of localhost, or make Redis replicate from one.
     isolated(|| {
         compare("go-redis' tests", KNOWN, Mode::Standalone, |address| {

@@ -9,7 +9,7 @@ use crate::known_failures::SuiteResult;
 use crate::shell::run;
 use crate::test_lock::lock_machine;
 
-const PACKAGE: &str = "ioredis@6.0.0";
+const PACKAGE: &str = "ioredis@6.2.0";
 const SCRIPT: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
     "/../tests/processes/cache/suites/ioredis.js"

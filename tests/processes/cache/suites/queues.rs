@@ -9,8 +9,8 @@ use crate::shell::{cached, run};
 use crate::test_lock::lock_machine;
 
 const INSTALL: &str = "
-python3 -m pip install -q --target python redis==5.2.1 rq==2.6.0
-npm install --silent --prefix . bullmq@5.61.0
+python3 -m pip install -q --target python redis==8.2.1 rq==3.1.0
+npm install --silent --prefix . bullmq@6.9.14
 ";
 
 #[test]
@@ -18,7 +18,7 @@ npm install --silent --prefix . bullmq@5.61.0
 fn rq_and_bullmq_behave_as_on_redis() -> Result<()> {
     let _lock = lock_machine();
     let (folder, sources) = (
-        cached("redis-queues-1", INSTALL)?,
+        cached("redis-queues-2", INSTALL)?,
         format!("{FOLDER}/suites/applications"),
     );
     let bullmq = format!("NODE_PATH=node_modules timeout 90 node {sources}/bullmq.js");

@@ -12,7 +12,7 @@ use crate::shell::{cached, run};
 
 const INSTALL: &str = "
 python3 -m venv python
-python/bin/python -m pip download -q --no-deps --no-binary redis redis==8.1.0
+python/bin/python -m pip download -q --no-deps --no-binary redis redis==8.2.1
 tar xf redis-*.tar.gz --strip-components 1
 python/bin/python -m pip install -q --no-compile . pytest pytest-asyncio pytest-timeout numpy
 ";
@@ -25,7 +25,7 @@ const PYTHON: &str = "python/bin/python -m";
 #[test]
 #[ignore = "they take minutes: make soak PART=clients/redis"]
 fn the_redis_py_suite_passes_except_for_known_failures() -> Result<()> {
-    let folder = cached("redis-py-suite-8.1.0", INSTALL)?;
+    let folder = cached("redis-py-suite-8.2.1", INSTALL)?;
     // Some tests connect to a fixed port of localhost.
     isolated(|| {
         compare("redis-py's tests", KNOWN, Mode::Standalone, |address| {

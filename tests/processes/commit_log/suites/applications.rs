@@ -23,7 +23,7 @@ const SCRIPTS: &str = concat!(
 
 /// The clients and libraries that `fetch.sh` pins.
 fn clients() -> Result<PathBuf> {
-    cached("kafka-applications-1", &format!("bash {SCRIPTS}/fetch.sh"))
+    cached("kafka-applications-2", &format!("bash {SCRIPTS}/fetch.sh"))
 }
 
 impl Log {
@@ -76,7 +76,7 @@ fn on_cluster(script: &str) -> Result<String> {
 fn on_registry(script: &str) -> Result<()> {
     let _lock = lock_machine();
     let clients = cached(
-        "registry-clients-1",
+        "registry-clients-2",
         &format!("bash {SCRIPTS}/fetch_registry.sh"),
     )?;
     let log = Log::start_cluster(tempfile::tempdir()?)?;

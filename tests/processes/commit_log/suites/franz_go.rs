@@ -7,7 +7,7 @@ use crate::known_failures::{Server, SuiteResult, known_failures};
 use crate::shell::{go_module, run};
 use crate::test_lock::lock_machine;
 
-const MODULE: &str = "github.com/twmb/franz-go@v1.22.3";
+const MODULE: &str = "github.com/twmb/franz-go@v1.22.6";
 const KNOWN: &str = include_str!("franz_go.txt");
 
 #[test]

@@ -18,7 +18,7 @@ const KAFKA_VERSION: &str = "3.0.0";
 const GET: &str = "
 python3 -m venv python
 python/bin/pip install -q pytest pytest-timeout py
-python/bin/pip download -q --no-deps --no-binary :all: kafka-python==3.0.12
+python/bin/pip download -q --no-deps --no-binary :all: kafka-python==3.0.13
 tar xf kafka_python-*.tar.gz --strip-components 1
 touch test/__init__.py
 echo 'class ExternalService:
@@ -33,7 +33,7 @@ class SpawnedService: pass' >test/service.py
 #[ignore = "kafka-python's tests take minutes: make soak PART=clients/kafka"]
 fn the_kafka_python_suite_passes_except_for_known_failures() -> Result<()> {
     let _lock = lock_machine();
-    let folder = cached("kafka-python-3.0.12", GET)?;
+    let folder = cached("kafka-python-3.0.13", GET)?;
     compare("commit log: kafka-python's tests", KNOWN, |address| {
         let address = format!("kafka://{address}");
         let environment = [

@@ -14,8 +14,8 @@ fn clients_log_in_with_tokens_and_as_stored_users() -> Result<()> {
     let script =
         std::fs::canonicalize("../tests/processes/commit_log/suites/applications/logins.py")?;
     let jwt = cached(
-        "pyjwt-2.10.1",
-        "python3 -m pip install -q --target . 'pyjwt[crypto]==2.10.1'",
+        "pyjwt-2.16.0",
+        "python3 -m pip install -q --target . 'pyjwt[crypto]==2.16.0'",
     )?;
     let confluent = confluent_kafka()?;
     let kafka = Kafka::get()?.libraries;

@@ -51,7 +51,7 @@ python-etcd3)
   python3 -m pip download -q --no-deps --no-binary etcd3 "etcd3==$version"
   tar -xf "etcd3-$version.tar.gz" --strip-components 1
   python3 -m pip install -q --target python grpcio==1.86.1 protobuf==3.20.3 tenacity==6.1.0 \
-    pytest==9.2.0 pytest-timeout==2.4.0 hypothesis==6.179.0 mock==5.2.0
+    pytest==9.2.0 pytest-timeout==2.4.0 hypothesis==6.187.2 mock==5.2.0
   # Its property tests share a fixture between examples, which current Hypothesis refuses by default.
   sed -i 's/deadline=None/&, suppress_health_check=["function_scoped_fixture"]/' tests/test_etcd3.py
   ;;

@@ -27,12 +27,12 @@ const MIGRATION_TOOLS: &str = "
 micromamba create -qy -p $PWD/valkey -c conda-forge valkey-server=9.1.0
 micromamba create -qy -p $PWD/redis6 -c conda-forge redis-server=6.2.6
 micromamba create -qy -p $PWD/redis8 -c conda-forge redis-server=8.8.0
-python3 -m pip install -q --target python redis==5.2.1 celery==5.5.3
+python3 -m pip install -q --target python redis==8.2.1 celery==5.7.0
 ";
 
 /// The folder with the Redis servers and the Python packages of the migration tests.
 pub fn migration_tools() -> Result<PathBuf> {
-    cached("redis-migration-1", MIGRATION_TOOLS)
+    cached("redis-migration-2", MIGRATION_TOOLS)
 }
 
 /// The workload's configuration.

@@ -34,7 +34,7 @@ pub fn aws_command(program: &str, dynamodb_url: &str) -> Command {
 
 /// The `PYTHONPATH` with which `python3` finds boto3. The first call installs it from PyPI.
 pub fn boto3_path() -> Result<String> {
-    python_path("boto3-1.45.10", &["boto3==1.45.10", "botocore==1.45.10"])
+    python_path("boto3-1.45.16", &["boto3==1.45.16", "botocore==1.45.16"])
 }
 
 /// Checks that boto3 creates a table, puts items and queries them. The table is then deleted.

@@ -27,10 +27,10 @@ impl Migration {
                 &["opentofu=1.11.5", "terraform-provider-aws=6.46.0"],
             )?,
             python: python_path(
-                "moto-server-5.2.5",
+                "moto-server-5.2.7",
                 &[
-                    "moto[dynamodb]==5.2.5",
-                    "boto3==1.45.10",
+                    "moto[dynamodb]==5.2.7",
+                    "boto3==1.45.16",
                     "flask",
                     "flask-cors",
                 ],

@@ -4,10 +4,10 @@
   <artifactId>redis-applications</artifactId>
   <version>1</version>
   <dependencies>
-    <dependency><groupId>org.redisson</groupId><artifactId>redisson</artifactId><version>3.45.1</version></dependency>
-    <dependency><groupId>io.lettuce</groupId><artifactId>lettuce-core</artifactId><version>6.4.2.RELEASE</version></dependency>
+    <dependency><groupId>org.redisson</groupId><artifactId>redisson</artifactId><version>4.9.0</version></dependency>
+    <dependency><groupId>io.lettuce</groupId><artifactId>lettuce-core</artifactId><version>7.9.0.RELEASE</version></dependency>
     <dependency>
-      <groupId>org.springframework.session</groupId><artifactId>spring-session-data-redis</artifactId><version>3.4.3</version>
+      <groupId>org.springframework.session</groupId><artifactId>spring-session-data-redis</artifactId><version>4.2.0</version>
     </dependency>
   </dependencies>
 </project>
