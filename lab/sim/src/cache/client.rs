@@ -94,12 +94,7 @@ impl World {
         if op.kind == Kind::StaleRead {
             let is_replica = matches!(node.role(), Role::Replica { .. });
             let (bound, mut effects) = (ms(5 << (op.number % 7)), Vec::new());
-            let is_fresh = node.check_staleness(
-                Duration::from_micros(bound),
-                clock,
-                &store.engine,
-                &mut effects,
-            );
+            let is_fresh = node.check_staleness(Duration::from_micros(bound), clock, &mut effects);
             if let Some(value) = is_replica.then(|| store.read(op.key, now)).flatten() {
                 self.kind.oracle.check_read(op.key, value, now);
                 self.counters.add("stale reads");

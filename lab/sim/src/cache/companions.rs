@@ -239,7 +239,7 @@ impl Companions {
         let [a, b] = self.names.each_ref().map(String::as_str);
         let mut session = self.session(1);
         let (_, reply) = execute(data, &mut session, &Request::of(["DUMP", a]));
-        let Some(restore) = restore_request(b, &reply).filter(|_| data.engine.has_level_4()) else {
+        let Some(restore) = restore_request(b, &reply) else {
             return;
         };
         let (_, reply) = execute(data, &mut session, &restore);

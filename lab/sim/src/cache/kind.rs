@@ -393,10 +393,6 @@ impl MetadataKind for Cache {
     fn on_request(world: &mut World, at: usize, id: u64, request: Request) {
         let may_delay = world.kind.parameters.leader_changes && world.phase == Phase::Faults;
         let replaces_primary = matches!(&request, Request::VersionedWrite { write, .. } if world.check_proposal(at, &write.command));
-        let process = world.nodes[at].process.as_ref();
-        // The group's level rises in one step.
-        let is_raised = process.is_some_and(|it| it.store.engine.has_level_4());
-        world.kind.oracle.may_hide_losses |= replaces_primary && !is_raised;
         if !(may_delay && replaces_primary && world.rng.bool()) {
             return world.group_request(at, id, request);
         }

@@ -30,9 +30,6 @@ fn result_lengths(data: &mut EngineHandle<'_>, result: &str) -> [Vec<u8>; 3] {
 
 /// Adds a member to the set, and replaces the result. A refusal must leave the old one.
 pub fn write(data: &mut EngineHandle<'_>, tag: &str, rng: &mut Rng, counters: &mut Counters) {
-    if !data.engine.has_level_4() {
-        return;
-    }
     let [source, result] = names(tag);
     if run(data, &["EXISTS", &source]) == b":0\r\n" {
         for number in 0..LARGE_MEMBERS {

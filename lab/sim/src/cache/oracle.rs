@@ -73,8 +73,6 @@ pub struct Oracle {
     /// The nodes whose volumes were lost or damaged, and that have not been in sync since. Each with
     /// the position at which its log ended.
     pub lost_volumes: BTreeMap<usize, Position>,
-    /// Whether a primary was replaced below the feature level that records losses.
-    pub may_hide_losses: bool,
     /// The shards that have acknowledged a write since the faults ended.
     pub served: BTreeSet<u32>,
     /// When the current controller epoch was committed.

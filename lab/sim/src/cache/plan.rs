@@ -124,9 +124,7 @@ impl Target for Cache {
         let shards = &world.kind.map.shards;
         // Until a restart is noticed, the map lists the previous process as in sync.
         let behind = processes.find(|it| {
-            !it.node.is_complete()
-                || !it.store.engine.has_level_2()
-                || !shards.iter().any(|shard| shard.has_in_sync(it.node.id()))
+            !it.node.is_complete() || !shards.iter().any(|shard| shard.has_in_sync(it.node.id()))
         });
         world
             .not_ready()

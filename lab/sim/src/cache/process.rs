@@ -44,8 +44,6 @@ pub struct Process {
     pub stalled: Option<Vec<Event>>,
     /// The inputs that waited for a long command, and that it has not read yet.
     pub unread_inputs: usize,
-    /// The highest feature level that it has received from a controller.
-    pub feature_level: u32,
     /// The replication or import stream that it has requested last.
     pub stream: Option<Stream>,
     /// The version of its map after the previous event.
@@ -139,7 +137,6 @@ impl World {
             keepalive: Keepalive::new(settings, Duration::from_micros(MAX_STALL)),
             stalled: None,
             unread_inputs: 0,
-            feature_level: 0,
             stream: None,
             map_version: 0,
             reported: None,
@@ -162,13 +159,6 @@ impl World {
         if let Some(events) = &mut process.stalled {
             process.unread_inputs += 1;
             return events.push(Event::Input { at, input });
-        }
-        if let Input::Message {
-            message: Message::Response(ControllerResponse::Level(level)),
-            ..
-        } = input
-        {
-            process.feature_level = process.feature_level.max(level);
         }
         self.kind.changed_nodes.push(at);
         let mut effects = Vec::new();

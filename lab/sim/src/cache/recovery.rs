@@ -49,7 +49,7 @@ impl World {
             (None, Some(AppendFsync::EverySecond)) => "shards recovered with EverySecond",
         };
         self.counters.add_if(counter, old.epoch > 0);
-        loss.is_some() || self.kind.oracle.may_hide_losses && (fsync.is_none() || has_lost_disks)
+        loss.is_some()
     }
 
     /// Stops excusing the nodes that are in sync again.
@@ -66,7 +66,7 @@ impl World {
     fn check_reaches_lost_log(&mut self, number: u32, state: &Shard, ends: &[Position]) {
         let primary = state.primary.as_ref().expect("a node was promoted");
         let at = self.node_named(&primary.name).expect("the node exists");
-        if self.id(at).as_ref() != Some(primary) || self.kind.oracle.may_hide_losses {
+        if self.id(at).as_ref() != Some(primary) {
             return;
         }
         let chosen = self.copy_on(&primary.name, number).unwrap_or_default();

@@ -414,10 +414,6 @@ impl Store {
         let mut session = Session::new(1);
         session.readonly = true;
         let (outcome, reply) = execute(&mut self.data(now), &mut session, &Request::of(args));
-        // Lists are refused until the node has learnt the feature level.
-        if reply.starts_with(b"-TRYAGAIN") && !self.engine.has_level_2() {
-            return None;
-        }
         assert!(
             !reply.starts_with(b"-"),
             "unexpected reply to {args:?}: {}",

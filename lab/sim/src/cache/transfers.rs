@@ -2,7 +2,7 @@
 //! follows the size of the data.
 
 use quorate_cache_core::cluster::member::TransferStatistics;
-use quorate_cache_core::cluster::{FEATURE_LEVEL, Payload, ReplicationMessage, Role};
+use quorate_cache_core::cluster::{Payload, ReplicationMessage, Role};
 use quorate_cache_core::{Slots, Snapshot};
 
 use super::parameters::Dataset;
@@ -92,8 +92,7 @@ impl World {
                 "copies that outlasted a silence",
                 stream.chunk_at.is_some_and(|at| clock > at + timeout),
             );
-            // Below this level, the sender may be unable to repair a gap.
-            stream.chunk_at = (process.feature_level == FEATURE_LEVEL).then_some(clock);
+            stream.chunk_at = Some(clock);
         }
         let source = match (stream.migration, role.shard_number()) {
             (Some(migration), _) => ("migration", migration),

@@ -45,21 +45,21 @@ pub enum Change<'a> {
         /// The replacement.
         bytes: &'a [u8],
     },
-    /// Changes a collection (feature level 2). A replica that lacks the entry ignores it.
+    /// Changes a collection. A replica that lacks the entry ignores it.
     Edit {
         database: u8,
         key: &'a [u8],
         /// The change.
         edit: Edit<'a>,
     },
-    /// Moves a value to the receiver's tier, or deletes it if that is not possible (feature level 2).
+    /// Moves a value to the receiver's tier, or deletes it if that is not possible.
     Demote { database: u8, key: &'a [u8] },
-    /// Copies or renames a large collection (feature level 3), in a shard only within its slot. A
+    /// Copies or renames a large collection, in a shard only within its slot. A
     /// replica that lacks the source only deletes the target, and gets it in the snapshot.
     Copy {
         /// The target's database.
         database: u8,
-        /// The source's database. It differs only in the mode Replicated or with a log.
+        /// The source's database. In a shard it is the same.
         from_database: u8,
         /// The source's key.
         from: &'a [u8],
@@ -68,8 +68,8 @@ pub enum Change<'a> {
         /// Whether the source is deleted.
         is_move: bool,
     },
-    /// Replaces a key by a set or sorted set that the receiver computes from other keys (feature
-    /// level 5), in a shard only from its slot. It is as complete as they are.
+    /// Replaces a key by a set or sorted set that the receiver computes from other keys, in a
+    /// shard only from its slot. It is as complete as they are.
     Derive {
         database: u8,
         key: &'a [u8],
@@ -79,9 +79,9 @@ pub enum Change<'a> {
     Flush { database: u8 },
     /// Deletes all keys in some slots.
     Drop { slots: Slots },
-    /// Exchanges the keys of two databases (feature level 5).
+    /// Exchanges the keys of two databases.
     Swap { first: u8, second: u8 },
-    /// Sets all function libraries (feature level 5).
+    /// Sets all function libraries.
     Libraries {
         /// Each one's source code, after its length.
         packed: &'a [u8],
@@ -179,10 +179,6 @@ impl Journal {
     /// Whether changes are recorded for replicas or a log, which limits the size of a frame.
     pub(crate) fn is_replicated(&self) -> bool {
         self.is_enabled && (!self.is_local || self.log.is_some())
-    }
-
-    pub(crate) fn has_replicas(&self) -> bool {
-        self.is_enabled && !self.is_local
     }
 
     /// A journal that appends to existing bytes.

@@ -98,7 +98,6 @@ mod tests {
             on_progress: ProgressHook::new(move || _ = counted.fetch_add(1, Relaxed)),
             ..Settings::default()
         });
-        client.engine.raise_feature_level(5);
         let library = "#!lua name=l\nredis.register_function('f', function() return 1 end)";
         for _ in 0..STEPS_PER_CALL {
             client.send(["function", "load", "replace", library]);

@@ -36,11 +36,6 @@ pub enum Abort {
         "OOM Script exceeded the memory limit of its messages (a sixteenth of 'maxmemory', at most 64 MiB). Publish less at once. Its writes were undone."
     )]
     Messages,
-    /// Some member could not apply one of its writes.
-    #[error(
-        "TRYAGAIN This script needs a higher feature level, which starts once all members are upgraded and ready"
-    )]
-    FeatureLevel,
 }
 
 #[derive(Debug)]

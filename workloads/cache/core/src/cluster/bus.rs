@@ -11,15 +11,11 @@ use super::wire::{Malformed, wire};
 use crate::push::Publication;
 use crate::slot::Slots;
 
-/// The highest feature level of this build. Level 2 adds collections, demotions, `Publish`, `HotKeys` and `Level`.
-/// Level 3 adds large collections: hash tables, and the changes that avoid copying one whole.
-/// Level 4 adds streams, `ReadIndexRequest` and `ReadIndex`.
-/// Level 5 adds `RecordLoss`, the map's losses, `Resend`, `ResumeSnapshot`, `Remaining` and `NeedsRepair`, and in frames field expiry,
-/// libraries and swaps of databases.
+/// The highest feature level of this build.
 pub const FEATURE_LEVEL: u32 = 5;
 
-/// The feature level from which nodes know [`ControllerResponse::NeedsRepair`].
-pub(super) const NEEDS_REPAIR_LEVEL: u32 = 5;
+/// The level that all members have. A message, frame or command above it must wait for the group's level.
+pub const MIN_FEATURE_LEVEL: u32 = 5;
 
 /// The latest feature level that changed the replication frames. Snapshots and backups record it, so
 /// a release that can read their frames does not refuse them.
@@ -146,11 +142,7 @@ wire!(enum ControllerRequest {
 });
 
 impl ControllerRequest {
-    /// Requests [`ControllerResponse::Failed`].
-    ///
-    /// A node of an earlier release closes the connection on an unknown variant, but ignores a resignation from a shard that does
-    /// not exist. With this encoding the request is safe to send to any controller, and the new variant only reaches nodes that
-    /// know it. No feature level is needed, so a rollback stays possible.
+    /// Requests [`ControllerResponse::Failed`]. Its encoding is a resignation from a shard that does not exist.
     pub const FAILURES: Self = Self::Resign {
         shard: u32::MAX,
         epoch: 0,
@@ -177,9 +169,9 @@ pub enum ControllerResponse {
     ReportPosition,
     /// The processes that have stopped renewing. Sent only in response to [`ControllerRequest::FAILURES`].
     Failed(BTreeSet<ProcessId>),
-    /// The cluster's feature level. Sent only from level 2 on, when every node knows this variant.
+    /// The cluster's feature level. A node of release 0.6.0 refuses most writes until it has received this.
     Level(u32),
-    /// Tells a damaged node whether its shard has no intact copy to recover from. Sent only from level 5 on.
+    /// Tells a damaged node whether its shard has no intact copy to recover from.
     NeedsRepair(bool),
 }
 wire!(enum ControllerResponse {
@@ -203,8 +195,7 @@ pub struct Position {
 wire!(struct Position { epoch, offset });
 
 impl Position {
-    /// What a node reports while its volume is damaged. It comes with map version 0, so a controller of an earlier release takes
-    /// the node to be loading.
+    /// What a node reports while its volume is damaged. It comes with map version 0.
     pub const DAMAGED: Self = Self {
         epoch: 0,
         offset: u64::MAX,

@@ -23,16 +23,16 @@ pub enum Edit<'a> {
     },
     /// Adds the next part of a large collection in a snapshot, in the encoding of a whole collection.
     Extend(&'a [u8]),
-    /// Sets a field of a hash and clears its expiry (feature level 3), or sets a record of a stream.
+    /// Sets a field of a hash and clears its expiry, or sets a record of a stream.
     SetField(&'a [u8], &'a [u8]),
-    /// Sets or clears the expiry of a hash's field (feature level 5).
+    /// Sets or clears the expiry of a hash's field.
     ExpireField(&'a [u8], Option<Millis>),
     /// Removes a sorted set's members from one member and score through another. Unlike a range of
-    /// ranks, it is valid on a partial copy (feature level 3).
+    /// ranks, it is valid on a partial copy.
     RemoveBetween((&'a [u8], f64), (&'a [u8], f64)),
-    /// Removes a stream's records from one key up to another, which stays (feature level 4).
+    /// Removes a stream's records from one key up to another, which stays.
     RemoveRecords(&'a [u8], &'a [u8]),
-    /// Removes equal elements from a list (feature level 3).
+    /// Removes equal elements from a list.
     RemoveMatches {
         /// The index of the first.
         start: usize,

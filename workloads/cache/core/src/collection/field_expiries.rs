@@ -1,4 +1,4 @@
-//! The expiry times of a hash's fields (feature level 5).
+//! The expiry times of a hash's fields.
 
 use std::collections::BTreeSet;
 

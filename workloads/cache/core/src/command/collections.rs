@@ -53,7 +53,7 @@ impl Call<'_> {
             }
         }
         self.check_edits(key, count)?;
-        self.keyspace.check_collection_growth(before, after)?;
+        self.keyspace.check_collection_limit(before, after)?;
         match found {
             Some(addr) => Ok(addr),
             None => Ok(self

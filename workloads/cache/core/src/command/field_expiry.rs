@@ -107,12 +107,9 @@ struct Hash<'a> {
 
 impl<'a> Hash<'a> {
     /// Checks first what could fail halfway: each of the arguments in `fields` may cause an edit.
-    fn open(call: &mut Call<'a>, fields: Args<'_>, expires: Option<Millis>) -> Result<Self, Stop> {
+    fn open(call: &mut Call<'a>, fields: Args<'_>) -> Result<Self, Stop> {
         let key = call.key(1);
         let addr = call.lookup(&key, Kind::Hash)?;
-        if expires.is_some_and(|at| at > call.keyspace.now) {
-            call.keyspace.check_level_5()?;
-        }
         let names = || fields.iter().map(<[u8]>::len).sum::<usize>();
         let longest = fields.iter().map(<[u8]>::len).max().unwrap_or(0);
         call.keyspace.check_frame_size(|| {
@@ -176,7 +173,7 @@ pub(super) fn hexpire(call: &mut Call<'_>) -> Done {
     let condition = ExpireCondition::parse(head.args()).map_err(CommandError::Coded)?;
     let unit = TimeUnit::of_command(&call.command.name[1..]);
     let at = parse_time(call, unit, 2)?;
-    let mut hash = Hash::open(call, names, Some(at))?;
+    let mut hash = Hash::open(call, names)?;
     call.reply.array(names.len());
     for name in names.iter() {
         let result = match hash.expiry(call, name) {
@@ -191,7 +188,7 @@ pub(super) fn hexpire(call: &mut Call<'_>) -> Done {
 
 pub(super) fn hpersist(call: &mut Call<'_>) -> Done {
     let names = only_fields(call)?;
-    let mut hash = Hash::open(call, names, None)?;
+    let mut hash = Hash::open(call, names)?;
     call.reply.array(names.len());
     for name in names.iter() {
         let result = match hash.expiry(call, name) {
@@ -227,7 +224,7 @@ pub(super) fn httl(call: &mut Call<'_>) -> Done {
 
 pub(super) fn hgetdel(call: &mut Call<'_>) -> Done {
     let names = only_fields(call)?;
-    let mut hash = Hash::open(call, names, None)?;
+    let mut hash = Hash::open(call, names)?;
     call.reply.array(names.len());
     for name in names.iter() {
         hash.reply_value(call, name);
@@ -247,7 +244,7 @@ pub(super) fn hgetex(call: &mut Call<'_>) -> Done {
     if expires.is_some_and(|at| at > call.keyspace.now) && !call.keyspace.has_written {
         call.keyspace.check_room(|| memory_estimate(names))?;
     }
-    let mut hash = Hash::open(call, names, expires)?;
+    let mut hash = Hash::open(call, names)?;
     if let Some(addr) = hash.addr {
         call.keyspace.touch(addr);
     }
@@ -268,7 +265,7 @@ pub(super) fn hsetex(call: &mut Call<'_>) -> Done {
     let (end, words) = fields(call, 2, 2)?;
     let options = Options::parse(call, end)?;
     let pairs = || words.iter().step_by(2).zip(words.iter().skip(1).step_by(2));
-    let mut hash = Hash::open(call, words, options.expires)?;
+    let mut hash = Hash::open(call, words)?;
     let is_wanted = options
         .key_exists
         .is_none_or(|wanted| wanted == hash.addr.is_some())

@@ -1,4 +1,4 @@
-//! `PFADD`, `PFCOUNT` and `PFMERGE`. A HyperLogLog is a string, so they need no feature level.
+//! `PFADD`, `PFCOUNT` and `PFMERGE`. A HyperLogLog is a string.
 
 use std::borrow::Cow;
 

@@ -131,16 +131,10 @@ fn copy_to(call: &mut Call<'_>, from: EntryAddr, database: u8, name: &[u8]) -> D
         if name.len() > EntryLayout::MAX_KEY_LEN {
             return Err(WriteError::KeyTooLong.into());
         }
-        if !call.keyspace.has_level_2 {
-            return Err(WriteError::FeatureLevel(2).into());
-        }
         if call.keyspace.is_large(from) {
             let source = call.key(1);
             // A migration may cover only one of two slots.
-            let is_same_stream = source.slot == key.slot || !call.is_sharded;
-            // A member with only snapshots may be rolled back to 0.4.0, which must read them.
-            let is_readable = source.database == database || call.keyspace.journal.is_replicated();
-            if is_same_stream && is_readable {
+            if source.slot == key.slot || !call.is_sharded {
                 call.keyspace.release_transient();
                 let is_move = call.command.name != "copy";
                 return Ok(call.keyspace.copy_by_name(&source, &key, is_move)?);
@@ -266,7 +260,6 @@ pub(super) fn swapdb(call: &mut Call<'_>) -> Done {
             .map_err(|_| CommandError::other(format!("invalid {which} DB index")))?;
     }
     let (first, second) = (database(call, 1)?, database(call, 2)?);
-    call.keyspace.check_level_5()?;
     call.keyspace.swap_databases(first, second);
     call.reply.ok();
     Ok(())

@@ -66,7 +66,7 @@ pub(super) fn lset(call: &mut Call<'_>) -> Done {
     let (before, replaced) = (list.encoded_bytes(), list.get(start).0.len());
     call.keyspace.check_growth(replaced, value.len())?;
     call.keyspace
-        .check_collection_growth(before, before - replaced + value.len())?;
+        .check_collection_limit(before, before - replaced + value.len())?;
     call.keyspace.edit(
         &key,
         addr,

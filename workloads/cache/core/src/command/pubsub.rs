@@ -4,7 +4,6 @@ use bytes::Bytes;
 use quorate_resp::glob;
 
 use super::{Call, CommandError, Done};
-use crate::keyspace::WriteError;
 use crate::pubsub::subscription_bytes;
 use crate::push::Publication;
 use crate::session::Topic;
@@ -76,9 +75,6 @@ pub(super) fn publish(call: &mut Call<'_>) -> Done {
     let (is_sharded, channel, message) =
         (call.command.name == "spublish", call.arg(1), call.arg(2));
     let outbox = &mut call.services.outbox;
-    if !call.keyspace.has_level_2 {
-        return Err(WriteError::FeatureLevel(2).into());
-    }
     if call.in_cluster {
         outbox.message_bytes += channel.len() + message.len();
         outbox.publications.push(Publication {

@@ -1,6 +1,5 @@
 //! Classifies the errors of commands for the member's count of refusals.
 
-use quorate_lua::Abort;
 use quorate_wire::RefusalCause as Cause;
 
 use super::CommandError;
@@ -13,7 +12,6 @@ impl CommandError {
         Some(match self {
             Coded(_) => return None,
             Write(error) | ExecRefused(error) => error.cause(),
-            ScriptAborted(Abort::FeatureLevel) => Cause::FeatureLevel,
             ScriptTimeout | ScriptAborted(_) => Cause::ScriptLimit,
             NoAuth | HelloFirst | WrongPass | NoPermission(_) | NoAccess(_) => Cause::Denied,
             Unknown { .. }
@@ -61,7 +59,6 @@ impl WriteError {
             Self::OutOfMemory | Self::NoRoomForResult => Cause::MemoryFull,
             Self::DiskFull => Cause::DiskFull,
             Self::LogFailed => Cause::StorageFailed,
-            Self::FeatureLevel(_) | Self::CollectionTooLarge => Cause::FeatureLevel,
             Self::KeyTooLong
             | Self::ValueTooLong
             | Self::ValueOverLimit

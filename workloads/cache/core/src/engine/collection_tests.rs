@@ -1,4 +1,4 @@
-//! Tests of lists, sets and sorted sets where Redis is no reference: replication, undo, memory and feature levels.
+//! Tests of lists, sets and sorted sets where Redis is no reference: replication, undo and memory.
 
 use fastrand::Rng;
 
@@ -156,29 +156,6 @@ fn collections_are_evicted_or_refused_at_the_memory_limit() {
         }
         client.check(&[("rpush l1000 more", ":1")]);
     }
-}
-
-#[test]
-fn nothing_new_is_replicated_below_feature_level_2() {
-    let mut client = Client::new(Settings {
-        cluster: true,
-        journal: true,
-        ..Settings::default()
-    });
-    client.engine.set_served_slots(&Slots::all());
-    for request in [
-        "lpush a 1",
-        "publish a 1",
-        "eval redis.call('set','a',1)redis.call('sadd','b',1) 0",
-    ] {
-        assert!(
-            client.request(request).starts_with("-TRYAGAIN"),
-            "{request}"
-        );
-    }
-    assert_eq!(client.engine.journal().bytes(), b"");
-    client.engine.raise_feature_level(2);
-    client.check(&[("lpush a 1", ":1")]);
 }
 
 #[test]

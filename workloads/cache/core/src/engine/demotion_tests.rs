@@ -108,14 +108,11 @@ fn only_a_primary_promotes_and_watches_see_no_change() {
 }
 
 #[test]
-fn a_replica_deletes_a_demoted_key_below_feature_level_2() {
-    for has_level_2 in [false, true] {
-        let [mut primary, mut replica] = [400; 2].map(member);
-        primary.engine.keyspace.has_level_2 = has_level_2;
-        demote(&mut primary, "set k", 64);
-        replicate(&mut primary, &mut replica);
-        assert_eq!(replica.engine.len(0), usize::from(has_level_2));
-    }
+fn a_replica_keeps_a_key_that_its_primary_demotes() {
+    let [mut primary, mut replica] = [400; 2].map(member);
+    demote(&mut primary, "set k", 64);
+    replicate(&mut primary, &mut replica);
+    assert_eq!(replica.engine.len(0), 1);
 }
 
 #[test]

@@ -48,7 +48,6 @@ fn a_resync_converges_while_fields_expire_and_scripts_are_undone() {
     for seed in 0..30 {
         let mut random = Rng::with_seed(seed);
         let [mut primary, mut replica] = [seed, !seed].map(member);
-        primary.engine.raise_feature_level(5);
         replica.engine.set_replica(true);
         primary.request("config set lua-time-limit 20");
         (0..80).for_each(|_| write(&mut primary, &mut random));
@@ -101,7 +100,6 @@ fn a_snapshot_and_a_dump_keep_the_expiry_of_fields() {
 #[test]
 fn a_replica_hides_expired_fields_until_its_primary_deletes_them_in_steps() {
     let [mut primary, mut replica] = [1, 2].map(member);
-    primary.engine.raise_feature_level(5);
     replica.engine.set_replica(true);
     primary.request("hset h kept 1");
     for number in 0..2500 {
@@ -127,33 +125,8 @@ fn a_replica_hides_expired_fields_until_its_primary_deletes_them_in_steps() {
 }
 
 #[test]
-fn new_stored_forms_wait_for_feature_level_5() {
-    let mut client = member(1);
-    client.engine.raise_feature_level(4);
-    client.request("hset h a 1");
-    client.engine.journal().clear();
-    let library = "#!lua name=a\nredis.register_function('f', function() end)";
-    for request in [
-        &["hexpire", "h", "9", "fields", "1", "a"][..],
-        &["hsetex", "h", "ex", "9", "fields", "1", "b", "2"],
-        &["hgetex", "h", "ex", "9", "fields", "1", "a"],
-        &["function", "load", library],
-        &["swapdb", "0", "1"],
-    ] {
-        assert!(
-            client.send(request).1.starts_with(b"-TRYAGAIN"),
-            "{request:?}"
-        );
-    }
-    client.check(&[("function flush", "+OK")]);
-    assert!(client.engine.journal().bytes().is_empty());
-}
-
-#[test]
 fn an_importing_primary_leaves_the_expiry_of_imported_keys_and_fields_to_the_source() {
     let [mut source, mut target] = [1, 2].map(member);
-    source.engine.raise_feature_level(5);
-    target.engine.raise_feature_level(5);
     let imported = Slots::from_iter([slot::of(b"a")]);
     target.engine.set_importing_slots(Some(&imported));
     for name in ["{a}kept", "{a}expired", "{b}other"] {

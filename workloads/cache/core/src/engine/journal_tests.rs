@@ -11,7 +11,6 @@ pub fn cluster_member() -> Client {
         ..Settings::default()
     });
     client.engine.set_served_slots(&Slots::all());
-    client.engine.raise_feature_level(2);
     client
 }
 

@@ -1,4 +1,4 @@
-//! Tests of large collections: copies in pieces, size limits, lazy freeing and feature level 3.
+//! Tests of large collections: copies in pieces, size limits and lazy freeing.
 
 use fastrand::Rng;
 
@@ -22,7 +22,7 @@ pub const WRITES: [&str; 5] = [
 pub const GENERIC: &str =
     "rename K K,rename K K,copy K K replace,copy K K replace,expire K 99,persist K,del K";
 
-fn member(level: u32, settings: Settings) -> Client {
+fn member(settings: Settings) -> Client {
     let mut client = Client::new(Settings {
         cluster: true,
         journal: true,
@@ -30,20 +30,16 @@ fn member(level: u32, settings: Settings) -> Client {
         ..settings
     });
     client.engine.set_served_slots(&Slots::all());
-    client.engine.raise_feature_level(level);
     client
 }
 
-fn with_tiny_pieces(level: u32, seed: u64) -> Client {
-    member(
-        level,
-        Settings {
-            piece_bytes: 2,
-            node_sizes: crate::NodeSizes::SMALL,
-            seed,
-            ..Settings::default()
-        },
-    )
+fn with_pieces(piece_bytes: usize, seed: u64) -> Client {
+    member(Settings {
+        piece_bytes,
+        node_sizes: crate::NodeSizes::SMALL,
+        seed,
+        ..Settings::default()
+    })
 }
 
 pub fn draw(templates: &str, random: &mut Rng) -> String {
@@ -94,14 +90,13 @@ pub fn copy_step(snapshot: &mut Snapshot, from: &mut Client, to: &mut Client) ->
     (chunk.len(), more)
 }
 
-/// The model is a member at level 2, which uses none of the code for large collections.
+/// The model's pieces are so large that it uses none of the code for large collections.
 #[test]
 fn a_copy_in_pieces_converges_under_writes_and_aborted_scripts() {
     for seed in 0..500 {
         let (mut random, writes) = (Rng::with_seed(seed), WRITES[seed as usize % 5]);
         let [mut primary, mut replica, mut model] =
-            [4, 4, 2].map(|level| with_tiny_pieces(level, random.u64(..)));
-        model.engine.keyspace.has_level_4 = true;
+            [2, 2, 1 << 20].map(|bytes| with_pieces(bytes, random.u64(..)));
         primary.request("config set lua-time-limit 20");
         for _ in 0..random.u8(..60) {
             let add = draw(writes.split(',').next().unwrap(), &mut random);
@@ -151,7 +146,7 @@ fn fill(client: &mut Client, add: &str) -> (usize, String) {
 }
 
 #[test]
-fn from_level_3_a_collection_fills_the_memory_and_is_copied_renamed_and_freed_in_small_steps() {
+fn a_collection_fills_the_memory_and_is_copied_renamed_and_freed_in_small_steps() {
     const MEMORY: u64 = 16 << 20;
     for add in ADDS {
         let settings = Settings {
@@ -159,11 +154,8 @@ fn from_level_3_a_collection_fills_the_memory_and_is_copied_renamed_and_freed_in
             eviction: Eviction::Disabled,
             ..Settings::default()
         };
-        let [mut primary, mut replica] = [2, 3].map(|level| member(level, settings.clone()));
+        let [mut primary, mut replica] = [(); 2].map(|()| member(settings.clone()));
         primary.engine.set_size_limits(2 << 20, usize::MAX);
-        let (count, error) = fill(&mut primary, add);
-        assert!(count < 2100 && error.contains("maxValueBytes"), "{error}");
-        primary.engine.raise_feature_level(3);
         assert!(fill(&mut primary, add).1.contains("used memory"));
         let full = primary.engine.memory_usage();
         assert!(
@@ -221,7 +213,7 @@ fn max_collection_bytes_refuses_only_growth() {
 
 #[test]
 fn a_hash_keeps_its_ttl_cursor_and_dump_format_when_it_becomes_large() {
-    let mut client = member(3, Settings::default());
+    let mut client = member(Settings::default());
     for field in 0..2000 {
         client.request(&format!("hset a f{field} v"));
     }
@@ -249,8 +241,8 @@ fn a_hash_keeps_its_ttl_cursor_and_dump_format_when_it_becomes_large() {
             distinct
         );
     }
-    let (dump, mut old) = (client.send(["dump", "a"]).1, member(2, Settings::default()));
+    let (dump, mut other) = (client.send(["dump", "a"]).1, member(Settings::default()));
     let start = dump.iter().position(|byte| *byte == b'\n').unwrap() + 1;
-    old.send([&b"restore"[..], b"a", b"0", &dump[start..dump.len() - 2]]);
-    old.check(&[("hlen a", ":2000"), ("hget a f7", "$1 v")]);
+    other.send([&b"restore"[..], b"a", b"0", &dump[start..dump.len() - 2]]);
+    other.check(&[("hlen a", ":2000"), ("hget a f7", "$1 v")]);
 }

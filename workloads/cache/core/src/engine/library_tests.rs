@@ -16,7 +16,6 @@ fn library(name: &str) -> String {
 }
 
 fn with_library(mut client: Client, name: &str) -> Client {
-    client.engine.raise_feature_level(5);
     assert!(
         client
             .send(["function", "load", &library(name)])

@@ -50,7 +50,6 @@ fn an_oversized_reply_is_not_built() {
 
 #[test]
 fn no_value_grows_beyond_its_limit() {
-    // Below feature level 3, the limit covers a whole hash.
     let mut client = super::journal_tests::cluster_member();
     client.engine.set_size_limits(16, usize::MAX);
     let refused = "-ERR value exceeds maximum allowed size (limits.maxValueBytes)";
@@ -61,12 +60,12 @@ fn no_value_grows_beyond_its_limit() {
         ("setrange a 15 x", ":16"),
         ("append a x", refused),
         ("hset h a 1", ":1"),
-        ("hset h b 0123456789abc", refused),
+        ("hset h b 0123456789abcdefg", refused),
         ("hgetall h", "*2 $1 a $1 1"),
     ]);
-    // Replaced fields of a large hash do not count towards its size.
+    // The limit applies to each field, and replaced ones do not count.
     client.engine.set_size_limits(10_000, usize::MAX);
-    for (length, reply) in [(9000, ":0"), (9001, ":0"), (9002, ":0"), (10_000, refused)] {
+    for (length, reply) in [(9000, ":0"), (9001, ":0"), (9002, ":0"), (10_001, refused)] {
         assert_eq!(
             client.request(&format!("hset h a {}", "v".repeat(length))),
             reply

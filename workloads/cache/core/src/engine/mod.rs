@@ -278,26 +278,6 @@ impl Engine {
         self.keyspace.defragment_heap(cursor)
     }
 
-    /// Allows the commands and replication formats of the cluster's feature level. The level never falls.
-    pub fn raise_feature_level(&mut self, level: u32) {
-        self.keyspace.has_level_2 |= level >= 2;
-        self.keyspace.has_level_4 |= level >= 4;
-        self.keyspace.has_level_5 |= level >= 5;
-        if level >= 3 {
-            self.keyspace.enable_level_3();
-        }
-    }
-
-    /// Whether collections, demotions and relayed messages may be sent to other members.
-    pub fn has_level_2(&self) -> bool {
-        self.keyspace.has_level_2
-    }
-
-    /// Whether streams and read index messages may be sent to other members.
-    pub fn has_level_4(&self) -> bool {
-        self.keyspace.has_level_4
-    }
-
     /// Counts a read on a replica for this primary's eviction policy.
     pub fn touch(&mut self, name: &[u8]) {
         self.keyspace.touch_key(&self.keyspace.key(0, name));

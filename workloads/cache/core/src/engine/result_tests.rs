@@ -10,7 +10,7 @@ use crate::{Eviction, NodeSizes, Settings, Slots, Snapshot};
 
 const MEMORY: usize = 32 << 20;
 
-fn member(level: u32, settings: Settings) -> Client {
+fn member(settings: Settings) -> Client {
     let mut client = Client::new(Settings {
         cluster: true,
         is_unsharded: true,
@@ -20,7 +20,6 @@ fn member(level: u32, settings: Settings) -> Client {
         ..settings
     });
     client.engine.set_served_slots(&Slots::all());
-    client.engine.raise_feature_level(level);
     client.engine.set_size_limits(4096, usize::MAX);
     client.engine.set_write_copies(3);
     client
@@ -35,7 +34,7 @@ fn fill(primary: &mut Client, replica: &mut Client, add: &str, bytes: usize) {
 }
 
 #[test]
-fn from_level_5_a_stored_result_may_fill_the_memory() {
+fn a_stored_result_may_fill_the_memory() {
     for (add, store, length) in [
         ("sadd a N", "sunionstore b a none", "scard b"),
         ("sadd a N", "sdiffstore b a none", "scard b"),
@@ -46,10 +45,8 @@ fn from_level_5_a_stored_result_may_fill_the_memory() {
         ),
         ("zadd a 1 N", "zrangestore b a 0 -1", "zcard b"),
     ] {
-        let [mut primary, mut replica] = [4, 5].map(|level| member(level, Settings::default()));
+        let [mut primary, mut replica] = [(); 2].map(|()| member(Settings::default()));
         fill(&mut primary, &mut replica, add, 13_000_000);
-        assert!(primary.request(store).starts_with("-OOM the result and"));
-        primary.engine.raise_feature_level(5);
         primary.check(&[(store, ":13000")]);
         assert!(primary.engine.journal().bytes().len() < 100);
         replicate(&mut primary, &mut replica);
@@ -64,15 +61,15 @@ fn a_replica_gets_derived_keys_during_a_snapshot_and_after_it() {
         zunionstore K 3 K K K aggregate max,zinterstore K 2 K K,zdiffstore K 2 K K,zrangestore K K 1 N,sunionstore K K K";
     for seed in 0..200 {
         let mut random = Rng::with_seed(seed);
-        // At level 4, the model journals every result whole.
-        let [mut primary, mut replica, mut model] = [5, 5, 4].map(|level| {
+        // With its large pieces, the model journals every result whole.
+        let [mut primary, mut replica, mut model] = [2, 2, 1 << 20].map(|piece_bytes| {
             let settings = Settings {
-                piece_bytes: 2,
+                piece_bytes,
                 node_sizes: NodeSizes::SMALL,
                 seed: random.u64(..),
                 ..Settings::default()
             };
-            member(level, settings)
+            member(settings)
         });
         // Without their hash tag, the keys are in different slots.
         let rename = |text: &str| match seed % 2 {
@@ -120,7 +117,7 @@ fn a_restored_collection_may_exceed_a_sixteenth_of_the_memory() {
         ("hset a N v", "hlen b"),
         ("xadd a * f N", "xlen b"),
     ] {
-        let [mut primary, mut replica] = [(); 2].map(|()| member(5, Settings::default()));
+        let [mut primary, mut replica] = [(); 2].map(|()| member(Settings::default()));
         fill(&mut primary, &mut replica, add, 4_000_000);
         let payload = dump(&mut primary, "a");
         let restore = |client: &mut Client| {

@@ -288,7 +288,6 @@ fn with_due_jobs(memory: u64, thousands: usize) -> [Client; 2] {
             eviction: Eviction::Disabled,
             ..Settings::default()
         });
-        client.engine.raise_feature_level(5);
         client.engine.set_write_copies(3);
         client
     });

@@ -323,12 +323,8 @@ impl Host for ScriptHost<'_> {
             Err(Stop::Error(CommandError::Write(
                 WriteError::FrameTooLarge
                 | WriteError::ResultTooLarge
-                | WriteError::NoRoomForResult
-                | WriteError::CollectionTooLarge,
+                | WriteError::NoRoomForResult,
             ))) => return Err(Abort::Writes),
-            Err(Stop::Error(CommandError::Write(WriteError::FeatureLevel(_)))) => {
-                return Err(Abort::FeatureLevel);
-            }
             Err(stop) => self.engine.reply_nested(stop, self.session, out, 0),
         }
         self.engine.keyspace.release_transient();

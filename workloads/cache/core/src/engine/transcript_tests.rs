@@ -106,7 +106,6 @@ impl Server {
             "@info" => received.extend(args.iter().map(|name| info_field(engine, name))),
             "@acl" => received.extend(engine.load_acl(&args.join("\n")).err()),
             "@limits" => engine.set_size_limits(number() as usize, args[1].parse().unwrap()),
-            "@level" => engine.raise_feature_level(number() as u32),
             "@replica" => engine.set_replica(true),
             "@readonly" => session.readonly = true,
             "@serve" => {

@@ -64,7 +64,6 @@ fn a_resync_converges_under_writes_across_databases_and_slots() {
         let writes = WRITES[seed as usize % WRITES.len()];
         let [mut primary, mut replica] = [seed, !seed].map(member);
         let mut write = |client: &mut Client| {
-            client.engine.raise_feature_level(5);
             let templates = match random.u8(..16) {
                 0 => GENERIC,
                 1..4 => ACROSS,

@@ -354,7 +354,6 @@ impl Keyspace {
         let frame = self.journal.written() + bytes();
         let fits = frame <= self.budget.configured / FRAME_DIVISOR
             || self.undo.is_active
-                && self.has_level_3()
                 && frame <= MAX_RESULT_FRAME_BYTES
                 && self.script_bytes(frame) <= self.undo.limit;
         fits.then_some(()).ok_or(WriteError::FrameTooLarge)

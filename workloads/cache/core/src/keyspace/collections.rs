@@ -29,32 +29,26 @@ pub(super) struct Collections {
 #[derive(Debug, Default)]
 struct Totals {
     bytes: usize,
-    is_copied_in_pieces: bool,
-    /// The number of collections by the binary logarithm of what is copied at once.
+    /// The number of collections by the binary logarithm of their longest element.
     counts: [u32; 32],
     /// One bit for each count that is not zero.
     occupied: u32,
 }
 
 impl Totals {
-    fn class(&self, collection: &Collection) -> usize {
-        let bytes = if self.is_copied_in_pieces {
-            collection.longest_element()
-        } else {
-            collection.encoded_bytes()
-        };
-        bytes.max(1).ilog2().min(31) as usize
+    fn class(collection: &Collection) -> usize {
+        collection.longest_element().max(1).ilog2().min(31) as usize
     }
 
     fn add(&mut self, collection: &Collection) {
-        let class = self.class(collection);
+        let class = Self::class(collection);
         self.bytes += BOX_BYTES + collection.bytes();
         self.counts[class] += 1;
         self.occupied |= 1 << class;
     }
 
     fn remove(&mut self, collection: &Collection) {
-        let class = self.class(collection);
+        let class = Self::class(collection);
         self.bytes -= BOX_BYTES + collection.bytes();
         self.counts[class] -= 1;
         if self.counts[class] == 0 {
@@ -71,28 +65,8 @@ fn handle(entry: Entry<'_>) -> usize {
 }
 
 impl Collections {
-    pub fn new(is_copied_in_pieces: bool) -> Self {
-        let mut collections = Self::default();
-        collections.totals.is_copied_in_pieces = is_copied_in_pieces;
-        collections
-    }
-
-    pub fn is_copied_in_pieces(&self) -> bool {
-        self.totals.is_copied_in_pieces
-    }
-
-    pub fn copy_in_pieces(&mut self) {
-        if !self.is_copied_in_pieces() {
-            self.totals = Self::new(true).totals;
-            self.slab
-                .iter()
-                .flatten()
-                .for_each(|it| self.totals.add(it));
-        }
-    }
-
     pub fn clear(&mut self, progress: &Progress) {
-        let old = std::mem::replace(self, Self::new(self.is_copied_in_pieces()));
+        let old = std::mem::take(self);
         self.garbage = old.garbage;
         for collection in old.slab.into_iter().flatten() {
             progress.step();
@@ -108,7 +82,7 @@ impl Collections {
             + self.free.len() * size_of::<u32>()
     }
 
-    /// The size of the largest element, to within a half. Below feature level 3, of the largest collection.
+    /// The size of the largest element, to within a half.
     pub fn largest(&self) -> usize {
         self.totals
             .occupied
@@ -221,21 +195,7 @@ impl Keyspace {
         expires: Option<Millis>,
     ) -> Result<EntryAddr, WriteError> {
         collection.choose_form(self.node_sizes, self.hashing());
-        if collection.kind() == Kind::Stream {
-            // A replicated stream proves that the cluster has the level.
-            self.has_level_4 |= self.is_replica;
-            if !self.has_level_4 {
-                return Err(WriteError::FeatureLevel(4));
-            }
-        }
-        if !self.has_level_2 && !self.is_replica {
-            return Err(WriteError::FeatureLevel(2));
-        }
         let field_expiry = collection.first_field_expiry();
-        if field_expiry.is_some() {
-            self.has_level_5 |= self.is_replica;
-            self.check_level_5()?;
-        }
         let kind = collection.kind();
         let without_handle: [u8; VALUE_BYTES] = [kind.bits(), 0, 0, 0, 0];
         let value = match collection.view() {

@@ -1,5 +1,5 @@
 //! Computes and stores the results of `SUNIONSTORE` and the like. A large one is replicated as its
-//! [`Derivation`], which needs neither a frame nor buffers of its size (feature level 5).
+//! [`Derivation`], which needs neither a frame nor buffers of its size.
 
 use super::{Key, Keyspace, WriteError};
 use crate::collection::{Collection, CollectionRef, Derivation, Input};
@@ -49,12 +49,9 @@ impl Keyspace {
         result: &Collection,
     ) -> bool {
         let bytes = result.encoded_bytes();
-        // A standalone member has no feature level. It keeps its log readable by 0.5.0, unless that
-        // release would have refused the command.
-        let is_large = self.journal.has_replicas() && bytes > self.large_bytes();
+        let is_large = self.journal.is_replicated() && bytes > self.large_bytes();
         let is_in_slot = |name| self.key(key.database, name).slot == key.slot;
-        self.has_level_5
-            && (is_large || !self.fits_one_frame(bytes))
+        (is_large || !self.fits_one_frame(bytes))
             // A migration may cover only some of the slots.
             && (!self.is_sharded || derivation.source_names().all(is_in_slot))
     }

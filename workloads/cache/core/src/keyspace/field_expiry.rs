@@ -1,4 +1,4 @@
-//! The expiry of hash fields (feature level 5).
+//! The expiry of hash fields.
 //!
 //! Every read hides the fields that have expired. Only the primary's active expiry deletes them, and its replicas get the
 //! deletions. A hash therefore exists for up to one tick after its last field has expired.
@@ -91,7 +91,7 @@ impl Keyspace {
         expiry.filter(|at| *at > self.now)
     }
 
-    /// Sets or clears the expiry of an existing field, after [`Self::check_level_5`]. Returns the hash's new address.
+    /// Sets or clears the expiry of an existing field. Returns the hash's new address.
     pub fn expire_field(
         &mut self,
         key: &Key<'_>,

@@ -1,5 +1,5 @@
 //! Reads and writes the fields of a hash in either form: packed into its entry (`fields`), or as a
-//! collection once it is large (feature level 3) or a field has an expiry. Expired fields are hidden.
+//! collection once it is large or a field has an expiry. Expired fields are hidden.
 
 use super::{Key, Keyspace, WriteError};
 use crate::collection::{Collection, ENCODED_OVERHEAD, Edit, FIELD_OVERHEAD, HashTable};
@@ -183,13 +183,13 @@ impl Keyspace {
 
     fn stays_packed(&self, hash: Option<EntryAddr>, added: usize) -> bool {
         let length = hash.map_or(0, |addr| self.entry(addr).value().len());
-        // A table needs more memory. Converting every hash that grew large before the upgrade could
-        // overfill the cache, so those stay packed for as long as they were allowed to.
+        // A table needs more memory. Old snapshots can hold large packed hashes. Converting them all
+        // could overfill the cache, so they stay packed up to the limit of a value.
         let mut max = self.max_value_bytes;
         if length <= self.large_bytes() {
             max = max.min(self.large_bytes());
         }
-        !self.has_level_3() || length + added + ENCODED_OVERHEAD <= max
+        length + added + ENCODED_OVERHEAD <= max
     }
 
     /// Converts a packed hash. This is not journalled: a replica does it at its first `SetField` or `ExpireField`.

@@ -1,5 +1,4 @@
-//! Large collections, which are never encoded whole (feature level 3), and the limits on the size
-//! of a collection.
+//! Large collections, which are never encoded whole, and the limits on the size of a collection.
 
 use super::{Key, Keyspace, WriteError};
 use crate::change::Journal;
@@ -12,22 +11,12 @@ const MAX_WHOLE_PIECES: usize = 16;
 const SAVED_WHOLE_DIVISOR: usize = 64;
 
 impl Keyspace {
-    /// Whether all members can apply the changes to large collections.
-    pub fn has_level_3(&self) -> bool {
-        self.collections.is_copied_in_pieces()
-    }
-
-    pub fn enable_level_3(&mut self) {
-        self.collections.copy_in_pieces();
-    }
-
     pub fn large_bytes(&self) -> usize {
         MAX_WHOLE_PIECES * self.piece_bytes
     }
 
     pub fn is_large(&self, addr: EntryAddr) -> bool {
-        self.has_level_3()
-            && self.entry(addr).kind().is_collection()
+        self.entry(addr).kind().is_collection()
             && self
                 .collection(addr)
                 .heap()
@@ -50,22 +39,10 @@ impl Keyspace {
         Ok(())
     }
 
-    /// Checks that edits may take a collection from one encoded size to another.
-    pub fn check_collection_growth(&self, from: usize, to: usize) -> Result<(), WriteError> {
-        if !self.has_level_3() && !self.fits_one_frame(to) {
-            return Err(WriteError::CollectionTooLarge);
-        }
-        self.check_collection_limit(from, to)
-    }
-
     /// Checks that one command may store and journal a whole collection.
     pub fn check_collection_size(&self, collection: CollectionRef<'_>) -> Result<(), WriteError> {
         let bytes = collection.encoded_bytes();
         if !self.fits_one_frame(bytes) {
-            // Before that level, a resync could not copy it.
-            if !self.has_level_3() {
-                return Err(WriteError::CollectionTooLarge);
-            }
             self.check_room_for_frame(bytes, collection.bytes())?;
         }
         self.check_collection_limit(0, bytes)

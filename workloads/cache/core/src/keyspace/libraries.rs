@@ -1,4 +1,4 @@
-//! The source code of the function libraries (feature level 5). It is replicated and saved with the keys, always as a whole.
+//! The source code of the function libraries. It is replicated and saved with the keys, always as a whole.
 
 use super::{Keyspace, WriteError};
 use crate::change::{Journal, LibraryPolicy};
@@ -44,7 +44,6 @@ impl Keyspace {
         if packed.is_empty() && self.libraries.is_empty() {
             return Ok(());
         }
-        self.check_level_5()?;
         if packed.len() > self.libraries.bytes() {
             if packed.len() > self.max_library_bytes() {
                 return Err(WriteError::LibrariesTooLarge);
@@ -70,12 +69,7 @@ impl Keyspace {
         if planted!(SnapshotOmitsLibraries) {
             return;
         }
-        let is_needed = match policy {
-            LibraryPolicy::Replace => self.has_level_5,
-            // Release 0.5.0 would skip the expiry of fields. This change makes it refuse the snapshot.
-            LibraryPolicy::IfNone => self.has_field_expiry(),
-        };
-        if is_needed || !self.libraries.is_empty() {
+        if policy == LibraryPolicy::Replace || !self.libraries.is_empty() {
             to.libraries(&self.libraries.packed, policy);
         }
     }

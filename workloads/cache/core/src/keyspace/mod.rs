@@ -100,18 +100,10 @@ pub(crate) enum WriteError {
     NoRoomForResult,
     #[error("OOM with replicas or a log, the result of this command may not exceed 256 MiB.")]
     ResultTooLarge,
-    #[error(
-        "OOM a replicated list, set or sorted set may not exceed both limits.maxValueBytes and a sixteenth of 'maxmemory' until all members are upgraded (feature level 3)."
-    )]
-    CollectionTooLarge,
     #[error("ERR collection exceeds maximum allowed size (limits.maxCollectionBytes)")]
     CollectionOverLimit,
     #[error("OOM function libraries may not exceed 1/64 of 'maxmemory' together.")]
     LibrariesTooLarge,
-    #[error(
-        "TRYAGAIN This command needs feature level {0}, which starts once all members are upgraded and ready"
-    )]
-    FeatureLevel(u8),
     #[error(
         "MISCONF The disk is full, so commands that add data are refused. Delete keys or enlarge the volume."
     )]
@@ -160,12 +152,6 @@ pub(crate) struct Keyspace {
     is_sharded: bool,
     piece_bytes: usize,
     node_sizes: NodeSizes,
-    /// Whether all members can apply collections and demotions.
-    pub has_level_2: bool,
-    /// Whether all members can apply streams.
-    pub has_level_4: bool,
-    /// Whether all members can apply field expiry, libraries, swaps of databases and derivations.
-    pub has_level_5: bool,
     /// A pause also keeps expired keys and fields from being deleted.
     pub pause: Pause,
     /// The slots that a migration is copying to this primary. Only their source deletes expired keys and fields: a change
@@ -204,10 +190,6 @@ impl Keyspace {
     pub fn new(settings: &Settings) -> Self {
         Self {
             now: 0,
-            // Only a sharded cluster can have members from before these levels.
-            has_level_2: !settings.is_sharded(),
-            has_level_4: !settings.is_sharded(),
-            has_level_5: !settings.cluster,
             pause: Pause::default(),
             importing: None,
             libraries: Libraries::default(),
@@ -215,7 +197,7 @@ impl Keyspace {
             defers_eviction: false,
             events: Events::default(),
             tier: Tier::new(settings.tier_bytes),
-            collections: Collections::new(!settings.is_sharded()),
+            collections: Collections::default(),
             packer: Packer::default(),
             undo: UndoLog::new(),
             export: None,
@@ -248,12 +230,6 @@ impl Keyspace {
 
     pub fn hashing(&self) -> &Hashing {
         &self.index.hashing
-    }
-
-    pub fn check_level_5(&self) -> Result<(), WriteError> {
-        self.has_level_5
-            .then_some(())
-            .ok_or(WriteError::FeatureLevel(5))
     }
 
     pub fn without_events(&mut self, change: impl FnOnce(&mut Self)) {

@@ -1,4 +1,4 @@
-//! `SWAPDB` (feature level 5). Each entry names its database, so the time is linear in the keys of the two.
+//! `SWAPDB`. Each entry names its database, so the time is linear in the keys of the two.
 
 use super::{Key, Keyspace};
 

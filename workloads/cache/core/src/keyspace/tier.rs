@@ -149,10 +149,10 @@ impl Keyspace {
         self.enqueue_demoted(to);
         self.statistics.demoted += 1;
         self.journal.touch(key.slot);
-        match self.has_level_2 {
-            _ if self.journal.is_saving() => self.journal.put(self.pages.entry(to)),
-            true => self.journal.demote(key.database, key.name),
-            false => self.journal.delete(key.database, key.name),
+        if self.journal.is_saving() {
+            self.journal.put(self.pages.entry(to));
+        } else {
+            self.journal.demote(key.database, key.name);
         }
         while let Some(oldest) = self.tier.entries.last()
             && TierLocation::of(self.entry(oldest)).offset + self.tier.capacity < self.tier.end

@@ -57,9 +57,9 @@ pub enum Kind {
     SortedSet,
     /// A string whose value is in the second tier.
     Demoted,
-    /// A large hash, stored as a collection (feature level 3).
+    /// A large hash, stored as a collection.
     HashTable,
-    /// Entries in the order of their IDs, with consumer groups (feature level 4).
+    /// Entries in the order of their IDs, with consumer groups.
     Stream,
 }
 

@@ -3,7 +3,7 @@
 //! The lowest bit of the name length is a tombstone. A large hash only marks deleted fields, and is compacted when they make up
 //! half of it.
 //!
-//! In a snapshot or a frame, a field may be followed by its expiry (feature level 5). A packed hash in memory has none.
+//! In a snapshot or a frame, a field may be followed by its expiry. A packed hash in memory has none.
 
 use std::ops::Range;
 

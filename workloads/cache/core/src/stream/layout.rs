@@ -164,8 +164,7 @@ impl Group {
 #[derive(Clone, Copy)]
 pub(crate) struct Consumer {
     pub seen_at: Millis,
-    /// When it last got a pending entry. It is stored only if it differs from `seen_at` (feature
-    /// level 5). Older releases ignore it.
+    /// When it last got a pending entry. It is stored only if it differs from `seen_at`.
     pub active_at: Option<Millis>,
 }
 

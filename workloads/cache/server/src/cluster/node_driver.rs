@@ -118,7 +118,6 @@ impl NodeDriver {
     pub fn report_hot_keys(&mut self, engine: &Engine) {
         if let Some(primary) = self.node.shard().and_then(|shard| shard.primary.as_ref())
             && primary != self.node.id()
-            && engine.has_level_2()
             && !engine.hot_keys().is_empty()
         {
             let keys = engine.hot_keys().iter().map(|hot| hot.key.clone().into());
@@ -131,10 +130,10 @@ impl NodeDriver {
     }
 
     /// See [`Node::check_staleness`].
-    pub fn check_staleness(&mut self, bound: Duration, engine: &Engine) -> bool {
-        let is_fresh =
-            self.node
-                .check_staleness(bound, self.clock.now(), engine, &mut self.effects);
+    pub fn check_staleness(&mut self, bound: Duration) -> bool {
+        let is_fresh = self
+            .node
+            .check_staleness(bound, self.clock.now(), &mut self.effects);
         if !self.effects.is_empty() {
             self.flush_needed.notify_one();
         }

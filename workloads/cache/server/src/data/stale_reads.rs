@@ -22,8 +22,7 @@ pub fn route(
     key: &[u8],
     bound: Duration,
 ) -> StaleRoute {
-    // Older members refuse the parameter.
-    let Some(driver) = driver.as_mut().filter(|_| engine.has_level_4()) else {
+    let Some(driver) = driver.as_mut() else {
         return StaleRoute::Primary;
     };
     let (slot, node) = (slot::of(key), driver.node());
@@ -31,7 +30,7 @@ pub fn route(
         .shard()
         .is_some_and(|own| own.slots.contains(slot) && own.primary.as_ref() != Some(node.id()))
     {
-        return if driver.check_staleness(bound, engine) {
+        return if driver.check_staleness(bound) {
             StaleRoute::Here
         } else {
             StaleRoute::Primary

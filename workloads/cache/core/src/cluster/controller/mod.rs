@@ -18,14 +18,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_multi_raft_core::FIRST_LEVEL;
 use quorate_multi_raft_core::metadata::{self, Outcome};
 
 pub use lossy_failovers::LossyFailover;
 
 use self::failover::Failover;
 use self::lossy_failovers::LossyFailovers;
-use super::bus::{ControllerRequest, ControllerResponse, Message, Position};
+use super::bus::{ControllerRequest, ControllerResponse, MIN_FEATURE_LEVEL, Message, Position};
 use super::map::{ClusterMap, Command, Layout, MapStateMachine, Member, Name, ProcessId, Role};
 use super::settings::Settings;
 use crate::planted::planted;
@@ -148,7 +147,7 @@ impl Controller {
             id,
             settings,
             leader: None,
-            level: FIRST_LEVEL,
+            level: MIN_FEATURE_LEVEL,
             map: Arc::default(),
             token: 0,
             active_epoch: None,
@@ -193,9 +192,7 @@ impl Controller {
     }
 
     fn announce_level(&self, to: &Name, out: &mut Vec<Effect>) {
-        if self.level > FIRST_LEVEL {
-            send_response(to, ControllerResponse::Level(self.level), out);
-        }
+        send_response(to, ControllerResponse::Level(self.level), out);
     }
 
     fn next_number(&mut self) -> u64 {

@@ -19,7 +19,7 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use super::{ActiveEpoch, Controller, Effect, send_response};
-use crate::cluster::bus::{ControllerResponse, NEEDS_REPAIR_LEVEL, Position};
+use crate::cluster::bus::{ControllerResponse, Position};
 use crate::cluster::map::{Command, DataLoss, Name, Shard};
 use crate::planted::planted;
 
@@ -122,7 +122,7 @@ impl Controller {
     /// Tells a damaged node whether only the user can end its shard's wait.
     pub(super) fn advise_damaged_node(&self, name: &Name, now: Duration, out: &mut Vec<Effect>) {
         let position = self.heartbeats.get(name).and_then(|it| it.position);
-        if self.level < NEEDS_REPAIR_LEVEL || position.and_then(Report::of_damage).is_none() {
+        if position.and_then(Report::of_damage).is_none() {
             return;
         }
         let is_blocked = |(shard, state): (u32, &Shard)| {

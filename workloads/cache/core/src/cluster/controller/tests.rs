@@ -5,7 +5,6 @@ mod recovery;
 use quorate_multi_raft_core::metadata::Controller as _;
 
 use super::*;
-use crate::cluster::FEATURE_LEVEL;
 use crate::cluster::map::{DataLoss, Endpoint};
 use crate::cluster::settings::{Acknowledge, Settings};
 
@@ -395,7 +394,7 @@ fn a_heartbeat_from_before_a_resync_does_not_empty_the_shard() {
 #[test]
 fn a_command_above_the_feature_level_is_not_proposed() {
     let mut fixture = Fixture::new();
-    for (level, is_registered) in [(0, false), (FIRST_LEVEL, true)] {
+    for (level, is_registered) in [(0, false), (MIN_FEATURE_LEVEL, true)] {
         fixture.step(Input::Level(level));
         let register = ControllerRequest::Register {
             replaces: None,

@@ -6,6 +6,7 @@ use quorate_multi_raft_core::{MIN_INDEX_JUMP, StateMachine, Txn, undecodable};
 use quorate_store::StateError;
 
 use super::{ClusterMap, Command};
+use crate::cluster::bus::MIN_FEATURE_LEVEL;
 use crate::cluster::wire::{decode, encode};
 
 const MAP: &[u8] = b"map";
@@ -48,6 +49,10 @@ impl StateMachine for MapStateMachine {
     fn required_level(&self, command: &Bytes) -> Result<u32, StateError> {
         let commands = decode_batch(command.clone())?;
         Ok(commands.iter().map(Command::level).max().unwrap_or(0))
+    }
+
+    fn min_level(&self) -> u32 {
+        MIN_FEATURE_LEVEL
     }
 
     /// The map is small, and failovers depend on it.

@@ -166,8 +166,8 @@ pub struct ClusterMap {
     pub losses: BTreeMap<u32, DataLoss>,
 }
 
-/// `losses` is omitted while it is empty, which it is below feature level 5, so earlier releases
-/// can read the map. A map must therefore be the last part of every encoding that has one.
+/// `losses` is omitted while it is empty, as in the maps that were stored before it existed. A map
+/// must therefore be the last part of every encoding that has one.
 impl Wire for ClusterMap {
     fn put(&self, out: &mut Vec<u8>) {
         self.version.put(out);

@@ -11,9 +11,6 @@ use crate::cluster::bus::{Message, ReadIndex};
 use crate::cluster::map::ProcessId;
 use crate::planted::planted;
 
-/// The feature level from which primaries know `ReadIndexRequest`.
-const READ_INDEX_LEVEL: u32 = 4;
-
 /// What a node knows about its damaged files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Damage {
@@ -62,7 +59,6 @@ impl Node {
 
     pub(super) fn look_for_intact_copy(&self, now: Duration, out: &mut Vec<Effect>) {
         if self.keeps_damaged_files()
-            && self.feature_level >= READ_INDEX_LEVEL
             && let Some(primary) = self.primary_of_volume()
         {
             out.push(Effect::Send {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::{Effect, EngineHandle, Node};
 use crate::aof::Provenance;
-use crate::cluster::bus::{FEATURE_LEVEL, Message, ReplicationMessage};
+use crate::cluster::bus::{Message, ReplicationMessage};
 use crate::cluster::map::Role;
 use crate::planted::planted;
 
@@ -52,8 +52,7 @@ impl Node {
         self.update_served_slots(data);
         match provenance {
             Provenance::Incomplete => self.discard_loaded_keys(data),
-            // They may be of any type. A cluster that is seeded is new, and has no older members.
-            Provenance::Standalone => data.engine.raise_feature_level(FEATURE_LEVEL),
+            Provenance::Standalone => {}
             Provenance::Shard { epoch, offset, .. } => {
                 self.replication.epoch = epoch;
                 self.replication.backlog.restart(offset);

@@ -65,12 +65,11 @@ impl Importing {
         &mut self,
         id: &ProcessId,
         (epoch, stream_id, sequence): (u64, u64, u64),
-        repairs_gaps: bool,
     ) -> bool {
         let is_source = |from: &ImportSource| from.id == *id && from.epoch == epoch;
         self.from.as_ref().is_some_and(is_source)
             && stream_id == self.receiver.stream_id
-            && self.receiver.expects(sequence, repairs_gaps)
+            && self.receiver.expects(sequence, true)
     }
 
     /// Applies the next message.

@@ -43,15 +43,11 @@ use self::history::ReplicationState;
 use self::importing::Importing;
 use self::migrating::Migrating;
 use self::primary::Primary;
-use self::receiver::RESEND_LEVEL;
 use self::replica::Replica;
 use self::shutdown::Handover;
 use self::staleness::ReadIndexes;
 use self::transfers::Transfers;
-use super::bus::{
-    ControllerRequest, ControllerResponse, Message, NEEDS_REPAIR_LEVEL, Position,
-    ReplicationMessage,
-};
+use super::bus::{ControllerRequest, ControllerResponse, Message, Position, ReplicationMessage};
 use super::map::{ClusterMap, Endpoint, Name, ProcessId, Role, Shard};
 use super::settings::{Acknowledge, Settings};
 use crate::aof::{LogBuffer, Provenance};
@@ -196,8 +192,6 @@ pub struct Node {
     migrating: Option<Migrating>,
     importing: Importing,
     transfers: Transfers,
-    /// The cluster's feature level, as far as a controller has reported it.
-    feature_level: u32,
     handover: Handover,
     failures: FailureReport,
     read_indexes: ReadIndexes,
@@ -229,7 +223,6 @@ impl Node {
             migrating: None,
             importing: Importing::default(),
             transfers: Transfers::default(),
-            feature_level: 0,
             handover: Handover::default(),
             failures: FailureReport::default(),
             read_indexes: ReadIndexes::default(),
@@ -310,11 +303,10 @@ impl Node {
                     let was_complete = self.replication.is_complete;
                     let replication = &mut self.replication;
                     let place = (epoch, stream_id, number);
-                    let can_resend = self.feature_level >= RESEND_LEVEL;
-                    let taken = if self.importing.expects(&from, place, can_resend) {
+                    let taken = if self.importing.expects(&from, place) {
                         self.transfers.record(&payload, true);
                         self.importing.apply(payload, replication, data)
-                    } else if follows && self.replica.expects(place, can_resend && !was_complete) {
+                    } else if follows && self.replica.expects(place, !was_complete) {
                         self.transfers.record(&payload, false);
                         self.replica.apply(payload, replication, data)
                     } else {
@@ -425,18 +417,12 @@ impl Node {
             ControllerResponse::ActiveController(active) => {
                 if active.as_ref() == Some(&from.name) {
                     self.failures.controller_seen = Some(now);
-                    // The controller cannot say so yet, and the user must learn how to repair.
-                    if self.feature_level < NEEDS_REPAIR_LEVEL {
-                        self.on_needs_repair(true);
-                    }
                 }
                 self.controller
                     .on_active_controller(&from.name, active, now);
             }
-            ControllerResponse::Level(level) => {
-                self.feature_level = self.feature_level.max(level);
-                data.engine.raise_feature_level(level);
-            }
+            // A node has no feature above the minimum level.
+            ControllerResponse::Level(_) => {}
             ControllerResponse::NeedsRepair(is_needed) => self.on_needs_repair(is_needed),
             ControllerResponse::Failed(failed) => self.failures.failed = failed,
             ControllerResponse::ReportPosition => {

@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use super::migrating::Step;
-use super::receiver::RESEND_LEVEL;
 use super::replica_link::SendContext;
 use super::{Effect, EngineHandle, Node};
 use crate::cluster::bus::ControllerRequest;
@@ -29,8 +28,7 @@ impl Node {
             snapshot_chunk_bytes: self.settings.snapshot_chunk_bytes,
             send_window: self.settings.send_window,
             heartbeat_interval: self.settings.renew_interval,
-            chunks_per_report: (self.feature_level >= RESEND_LEVEL)
-                .then_some(self.settings.chunks_per_report),
+            chunks_per_report: self.settings.chunks_per_report,
             now,
         };
         primary.send_pending(&context, data, is_serving, out);

@@ -11,8 +11,6 @@ use std::time::Duration;
 
 use crate::cluster::settings::Settings;
 
-/// The feature level from which nodes know `Resend`, `Remaining` and `ResumeSnapshot`.
-pub(super) const RESEND_LEVEL: u32 = 5;
 /// The factor by which the timeout grows with each stream that is silent after its first message.
 const BACKOFF_FACTOR: u32 = 4;
 

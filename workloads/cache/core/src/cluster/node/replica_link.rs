@@ -69,8 +69,8 @@ pub(super) struct SendContext<'a> {
     pub send_window: usize,
     /// An idle stream gets a heartbeat after this time.
     pub heartbeat_interval: Duration,
-    /// `None` while replicas may not know `Remaining`.
-    pub chunks_per_report: Option<u32>,
+    /// The number of snapshot chunks between two `Remaining` messages.
+    pub chunks_per_report: u32,
     pub now: Duration,
 }
 
@@ -342,10 +342,8 @@ impl ReplicaLink {
                 return Some(Payload::Frames(frames));
             }
         }
-        let is_report_due = context
-            .chunks_per_report
-            .is_some_and(|chunks| self.unreported_chunks >= chunks)
-            && self.slot_filter.is_none();
+        let is_report_due =
+            self.unreported_chunks >= context.chunks_per_report && self.slot_filter.is_none();
         match &mut self.sync_state {
             SyncState::SendingSnapshot(snapshot) if is_report_due => {
                 self.unreported_chunks = 0;

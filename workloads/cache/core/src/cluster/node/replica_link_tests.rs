@@ -45,7 +45,7 @@ impl Stream {
             snapshot_chunk_bytes: 1024,
             send_window: 16,
             heartbeat_interval: SECOND,
-            chunks_per_report: None,
+            chunks_per_report: u32::MAX,
             now: self.now,
         };
         let (engine, mut out) = (&mut Engine::new(Settings::default()), Vec::new());

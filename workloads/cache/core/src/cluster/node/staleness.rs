@@ -6,7 +6,6 @@
 use std::time::Duration;
 
 use super::{Effect, Node};
-use crate::Engine;
 use crate::cluster::bus::{Message, Position, ReadIndex};
 use crate::cluster::map::{ProcessId, Role};
 use crate::planted::planted;
@@ -29,7 +28,6 @@ impl Node {
         &mut self,
         bound: Duration,
         now: Duration,
-        engine: &Engine,
         out: &mut Vec<Effect>,
     ) -> bool {
         let (Role::Replica { .. }, Some(primary)) =
@@ -38,11 +36,10 @@ impl Node {
             return false;
         };
         let interval = (bound / REQUESTS_PER_BOUND).min(self.settings.renew_interval);
-        if engine.has_level_4()
-            && self
-                .read_indexes
-                .requested_at
-                .is_none_or(|at| now >= at + interval)
+        if self
+            .read_indexes
+            .requested_at
+            .is_none_or(|at| now >= at + interval)
         {
             out.push(Effect::Send {
                 to: primary.name.clone(),

@@ -422,7 +422,6 @@ fn failed_members_and_a_missing_controller_are_reported() {
 fn with_large_collection(add: &[&str]) -> Fixture {
     let mut fixture = Fixture::new(Acknowledge::Primary);
     let primary = &mut fixture.nodes[0];
-    primary.engine.raise_feature_level(2);
     for number in 0..4000 {
         assert!(
             primary

@@ -10,7 +10,7 @@ use crate::memory::Kind;
 
 /// Returns `None` for a short payload, and for one that has no parts.
 pub(super) fn decode(keyspace: &Keyspace, bytes: &[u8]) -> Result<Option<Collection>, Stop> {
-    if bytes.len() <= keyspace.large_bytes() || !keyspace.has_level_3() {
+    if bytes.len() <= keyspace.large_bytes() {
         return Ok(None);
     }
     let max_bytes = keyspace.max_result_bytes();

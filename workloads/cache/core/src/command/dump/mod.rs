@@ -149,7 +149,7 @@ fn store(
 ) -> Result<EntryAddr, Stop> {
     if kind == Kind::Hash {
         keyspace.check_collection_limit(0, value.len())?;
-        if value.len() > keyspace.max_value_bytes && keyspace.has_level_3() {
+        if value.len() > keyspace.max_value_bytes {
             kind = Kind::HashTable;
         }
     }

@@ -119,12 +119,7 @@ impl<'a> GroupKey<'a> {
             }
             call.keyspace.events.name = Some("xgroup-createconsumer");
         }
-        let active_at = if call.keyspace.has_level_5 {
-            old.and_then(|it| it.active_at)
-        } else {
-            Some(call.keyspace.now)
-        };
-        self.set_times(call, consumer, active_at);
+        self.set_times(call, consumer, old.and_then(|it| it.active_at));
         call.keyspace.events.name = None;
         Ok(())
     }

@@ -5,12 +5,6 @@ use super::*;
 const HOUR: Duration = Duration::from_secs(3600);
 
 impl Fixture {
-    fn recording_losses(names: &[&str], shards: u32, is_persistent: bool) -> Self {
-        let mut fixture = Self::of(names, shards, is_persistent);
-        fixture.step(Input::Level(FEATURE_LEVEL));
-        fixture
-    }
-
     /// The first shard's primary proposes this in-sync set.
     fn set_in_sync(&mut self, names: &[&str]) {
         let state = &self.map.shards[0];
@@ -49,7 +43,7 @@ fn loss(members: &[&str], source: Option<&str>) -> Option<DataLoss> {
 
 /// c is paused and leaves the in-sync set. a and b restart empty, and answer for an hour.
 fn with_paused_replica(is_persistent: bool) -> Fixture {
-    let mut fixture = Fixture::recording_losses(&["a", "b", "c"], 1, is_persistent);
+    let mut fixture = Fixture::of(&["a", "b", "c"], 1, is_persistent);
     fixture.set_in_sync(&["a", "b"]);
     fixture.restart("a");
     fixture.restart("b");
@@ -85,7 +79,7 @@ fn the_replacement_of_a_silent_member_ends_the_wait() {
 
 #[test]
 fn a_stale_disk_is_promoted_with_a_recorded_loss() {
-    let mut fixture = Fixture::recording_losses(&["a", "b", "c", "d", "e", "f"], 3, true);
+    let mut fixture = Fixture::of(&["a", "b", "c", "d", "e", "f"], 3, true);
     assert!(fixture.map.shards[0].members.contains("d"));
     // The replica d has been down for an hour, and its primary loses its volume.
     fixture.wait(HOUR);
@@ -101,7 +95,7 @@ fn a_stale_disk_is_promoted_with_a_recorded_loss() {
 
 #[test]
 fn a_restart_from_an_in_sync_disk_is_no_loss_and_waits_for_no_other_member() {
-    let mut fixture = Fixture::recording_losses(&["a", "b"], 1, true);
+    let mut fixture = Fixture::of(&["a", "b"], 1, true);
     fixture.restart("a");
     fixture.wait(LEASE * 2);
     fixture.report("a", Some((1, 10)));
@@ -109,16 +103,8 @@ fn a_restart_from_an_in_sync_disk_is_no_loss_and_waits_for_no_other_member() {
 }
 
 #[test]
-fn a_shard_recovers_below_the_feature_level_that_records_losses() {
-    let mut fixture = with_paused_replica(false);
-    fixture.step(Input::Level(4));
-    fixture.report("c", Some((1, 1000)));
-    assert_eq!(fixture.outcome(), (2, Some("c"), None));
-}
-
-#[test]
 fn only_a_change_of_its_own_shard_voids_a_report() {
-    let mut fixture = Fixture::recording_losses(&["a", "b", "c", "d"], 2, false);
+    let mut fixture = Fixture::of(&["a", "b", "c", "d"], 2, false);
     fixture.restart("a");
     fixture.wait(LEASE * 2);
     fixture.report("a", None);
@@ -183,7 +169,7 @@ fn a_damaged_member_is_passed_over_only_for_an_intact_copy_that_was_in_sync() {
         (Some((1, 10)), (2, Some("b"), None)),
         (None, (1, Some("a"), None)),
     ] {
-        let mut fixture = Fixture::recording_losses(&["a", "b", "c"], 1, true);
+        let mut fixture = Fixture::of(&["a", "b", "c"], 1, true);
         fixture.set_in_sync(&["a", "b"]);
         for name in ["a", "b", "c"] {
             fixture.restart(name);
@@ -199,7 +185,7 @@ fn a_damaged_member_is_passed_over_only_for_an_intact_copy_that_was_in_sync() {
 
 /// c and d left the in-sync set as all four shut down. a, b and c restart damaged, and a's copy ended at `end`.
 fn damaged_after_a_full_stop(end: Position) -> Fixture {
-    let mut fixture = Fixture::recording_losses(&["a", "b", "c", "d"], 1, true);
+    let mut fixture = Fixture::of(&["a", "b", "c", "d"], 1, true);
     fixture.set_in_sync(&["a", "b"]);
     for name in ["a", "b", "c", "d"] {
         fixture.restart(name);

@@ -100,7 +100,7 @@ fn the_last_fallback_copy_is_replaced_only_after_another_replica_has_resynced() 
             snapshot_chunk_bytes: 1024,
             send_window: 16,
             heartbeat_interval: LEASE,
-            chunks_per_report: None,
+            chunks_per_report: u32::MAX,
             now,
         };
         for expected in [first, second] {
@@ -171,7 +171,6 @@ fn damaged_files_are_kept_until_a_primary_with_a_lease_answers() {
         .node
         .step(Input::Damaged, fixture.now, &mut data, &mut Vec::new());
     fixture.publish_map();
-    fixture.deliver(1, Message::Response(ControllerResponse::Level(4)));
     for expected in [Damage::MayBeNeeded, Damage::Dispensable] {
         fixture.now += LEASE / 2;
         for effect in fixture.flush(1) {

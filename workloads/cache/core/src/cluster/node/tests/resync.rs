@@ -3,16 +3,15 @@
 use std::collections::VecDeque;
 
 use super::*;
-use crate::cluster::{FEATURE_LEVEL, SlotMigration};
+use crate::cluster::SlotMigration;
 
 const KEYS: usize = 4000;
 const SECOND: Duration = Duration::from_secs(1);
 
 impl Fixture {
     /// a has several send windows of keys. b has just begun to copy them, as a replica or as an importing primary.
-    fn copying(is_import: bool, level: u32) -> Self {
+    fn copying(is_import: bool) -> Self {
         let mut fixture = Self::new(Acknowledge::Primary);
-        fixture.deliver(1, Message::Response(ControllerResponse::Level(level)));
         for key in 0..KEYS {
             fixture.nodes[0].execute(&["SET", &key.to_string(), &"v".repeat(1000)]);
         }
@@ -73,7 +72,7 @@ impl Fixture {
 fn a_copy_continues_after_a_pause_of_the_sender_but_not_after_a_minute() {
     for is_import in [false, true] {
         for (seconds, copies) in [(50, 1), (61, 2)] {
-            let mut fixture = Fixture::copying(is_import, FEATURE_LEVEL - 1);
+            let mut fixture = Fixture::copying(is_import);
             fixture.isolate(1, seconds);
             assert_eq!(fixture.finish_copy(), copies, "{seconds} s");
         }
@@ -83,7 +82,7 @@ fn a_copy_continues_after_a_pause_of_the_sender_but_not_after_a_minute() {
 #[test]
 fn a_pause_of_the_receiver_is_not_silence() {
     for is_import in [false, true] {
-        let mut fixture = Fixture::copying(is_import, FEATURE_LEVEL);
+        let mut fixture = Fixture::copying(is_import);
         fixture.round();
         fixture.flush(1);
         fixture.now += 100 * SECOND;
@@ -95,22 +94,20 @@ fn a_pause_of_the_receiver_is_not_silence() {
 #[test]
 fn messages_that_a_broken_connection_lost_are_sent_again() {
     for is_import in [false, true] {
-        for (level, copies) in [(FEATURE_LEVEL, 1), (RESEND_LEVEL - 1, 2)] {
-            let mut fixture = Fixture::copying(is_import, level);
-            fixture.round();
-            fixture.round();
-            fixture.round();
-            fixture.isolate(0, 10);
-            fixture.disconnect(0);
-            fixture.disconnect(1);
-            assert_eq!(fixture.finish_copy(), copies, "level {level}");
-        }
+        let mut fixture = Fixture::copying(is_import);
+        fixture.round();
+        fixture.round();
+        fixture.round();
+        fixture.isolate(0, 10);
+        fixture.disconnect(0);
+        fixture.disconnect(1);
+        assert_eq!(fixture.finish_copy(), 1);
     }
 }
 
 #[test]
 fn writes_wait_for_a_copy_only_while_it_advances() {
-    let mut fixture = Fixture::copying(false, FEATURE_LEVEL);
+    let mut fixture = Fixture::copying(false);
     for _ in 0..9 {
         fixture.set(&"v".repeat(1 << 20));
     }
@@ -131,7 +128,7 @@ fn writes_wait_for_a_copy_only_while_it_advances() {
 fn a_write_in_every_round_does_not_starve_a_copy_with_a_long_round_trip() {
     const DELAY_ROUNDS: usize = 40;
     for is_import in [false, true] {
-        let mut fixture = Fixture::copying(is_import, FEATURE_LEVEL);
+        let mut fixture = Fixture::copying(is_import);
         let mut network = VecDeque::new();
         for round in 0..1000 {
             fixture.set("v");
@@ -155,11 +152,7 @@ fn a_write_in_every_round_does_not_starve_a_copy_with_a_long_round_trip() {
 
 #[test]
 fn a_copy_resumes_in_a_new_epoch() {
-    let mut fixture = Fixture::copying(false, FEATURE_LEVEL);
-    fixture.deliver(
-        0,
-        Message::Response(ControllerResponse::Level(FEATURE_LEVEL)),
-    );
+    let mut fixture = Fixture::copying(false);
     for _ in 0..4 {
         fixture.round();
     }
