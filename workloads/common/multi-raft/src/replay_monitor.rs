@@ -145,6 +145,10 @@ impl StateMachine for ReplayMonitor {
         self.machine.required_level(command)
     }
 
+    fn min_level(&self) -> u32 {
+        self.machine.min_level()
+    }
+
     fn needs_space(&self, command: &Bytes) -> bool {
         self.machine.needs_space(command)
     }

@@ -57,6 +57,10 @@ impl StateMachine for RecordingMachine {
         self.inner.required_level(command)
     }
 
+    fn min_level(&self) -> u32 {
+        self.inner.min_level()
+    }
+
     fn needs_space(&self, command: &Bytes) -> bool {
         self.inner.needs_space(command)
     }
