@@ -21,8 +21,8 @@ fn a_large_hash_is_migrated_and_resynced_within_the_memory_budget() -> Result<()
     }));
     let cache = Cache::of(&spec, tempfile::tempdir()?)?;
     let connect = || Client::open(&format!("{}:6379", primary(&cache, 2)?.address));
-    // The slot of `a` belongs to the last shard. Lists are refused until the feature level is raised.
-    cache.up.wait("the feature level is raised", DEADLINE, || {
+    // The slot of `a` belongs to the last shard.
+    cache.up.wait("the shard takes writes", DEADLINE, || {
         Ok(connect()?.call("RPUSH {a}list x")?.starts_with(':'))
     })?;
     let mut client = connect()?;

@@ -64,7 +64,6 @@ fn a_cluster_keeps_usage_across_edits_and_records_overdrafts() -> Result<()> {
         budget("gossiped", "Gossip"),
         wildcard,
     ];
-    // These rules take effect at feature level 2, which the edit below needs as well.
     apply(&up, spec(10, &extra))?;
     wait_for_remaining(&up, &["owned", "gossiped"], 1000)?;
     let log = std::fs::read_to_string(up.log())?;

@@ -8,7 +8,7 @@ use quorate_rate_limiter_core::admission::PeerMessage;
 use quorate_rate_limiter_core::notification::{Message, Notification};
 use quorate_rate_limiter_core::ring::controller::Event as ControllerEvent;
 use quorate_rate_limiter_core::ring::{
-    DecideResponse, Machine, ProcessId, Ring, SLOTS, is_replicated_key,
+    DecideResponse, FEATURE_LEVEL, Machine, ProcessId, Ring, SLOTS, is_replicated_key,
 };
 use quorate_rate_limiter_core::{Action, Algorithm, Descriptor, Micros};
 
@@ -159,6 +159,7 @@ impl Kind for RateLimiter {
             },
             nemesis,
             group: Some(GroupConfig {
+                feature_level: FEATURE_LEVEL,
                 network: parameters.raft_network,
                 replays_replies: true,
                 delays_commit_notices: true,

@@ -49,7 +49,6 @@ impl MetadataKind for RateLimiter {
             Output::Sync {
                 metadata,
                 read_started,
-                ..
             } => {
                 assert!(
                     read_started <= process.read_started,

@@ -146,7 +146,7 @@ class Connection:
 
 
 def connect(address: str) -> Connection:
-    """Waits until the server takes writes of the newest feature level."""
+    """Waits until the server takes writes."""
     deadline = time.monotonic() + 180
     while True:
         try:

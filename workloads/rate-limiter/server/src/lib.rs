@@ -51,7 +51,7 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 const KIND: Kind = Kind {
     name: "RateLimiter",
     version: VERSION,
-    feature_level: quorate_rate_limiter_core::ring::RULES_V3_LEVEL,
+    feature_level: quorate_rate_limiter_core::ring::FEATURE_LEVEL,
     // Counters are swept several times per second.
     stalled_after: Duration::from_secs(30),
     // Members of earlier releases start without it, and a cluster of one works.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use quorate_rate_limiter_core::overrides::OverrideSet;
-use quorate_rate_limiter_core::ring::{Command, RULES_V2_LEVEL};
+use quorate_rate_limiter_core::ring::Command;
 use quorate_rate_limiter_core::{Rules, Sharing};
 use quorate_server_base::watched_file::WatchedFile;
 use quorate_wire::rate_limiter::{Backpressure, RuleSet};
@@ -184,7 +184,6 @@ impl RuleStore {
     pub fn sync_overrides(
         &self,
         agreed: Option<(u64, &[u8])>,
-        level: u32,
         read_started: Duration,
     ) -> Option<Command> {
         if let Some((version, text)) = agreed
@@ -199,7 +198,7 @@ impl RuleStore {
             }
         }
         self.writer
-            .on_read(&self.snapshot().overrides, level, read_started)
+            .on_read(&self.snapshot().overrides, read_started)
     }
 
     /// Cluster mode: stores the file's rules, to be proposed to the Raft group.
@@ -208,9 +207,8 @@ impl RuleStore {
         *lock(&self.from_file) = set;
     }
 
-    /// Installs the group's rules. Returns the command to propose if the file has newer ones that the group's feature `level`
-    /// permits.
-    pub fn sync_with_group(&self, agreed: Option<(u64, &[u8])>, level: u32) -> Option<Command> {
+    /// Installs the group's rules. Returns the command to propose if the file has newer ones.
+    pub fn sync_with_group(&self, agreed: Option<(u64, &[u8])>) -> Option<Command> {
         if let Some((version, text)) = agreed
             && (version > self.snapshot().version || !self.is_from_group.load(Ordering::Relaxed))
         {
@@ -227,16 +225,7 @@ impl RuleStore {
         if agreed.is_some_and(|(version, _)| version >= given.version) {
             return None;
         }
-        let current = &self.snapshot().record;
-        // `level` may lag behind the stored record.
-        let level = level.max(if agreed.is_some() { current.level() } else { 1 });
-        let record = if level >= RULES_V2_LEVEL {
-            current.edited(given.clone())
-        } else {
-            // Older members may still run. They derive keys from the current limit, and cannot record an overdraft.
-            RulesRecord::from(given.clone())
-        };
-        (record.level() <= level).then(|| record.command())
+        Some(self.snapshot().record.edited(given.clone()).command())
     }
 
     /// Why the latest rules could not be loaded, if so.

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_rate_limiter_core::ring::{Command, RULES_V2_LEVEL, RULES_V3_LEVEL};
+use quorate_rate_limiter_core::ring::Command;
 use quorate_rate_limiter_core::{self as core, OriginalLimit};
 use quorate_wire::rate_limiter::{Backpressure, Rule, RuleSet, validate_rules};
 use serde::{Deserialize, Serialize};
@@ -72,27 +72,11 @@ impl RulesRecord {
         }
     }
 
-    /// The lowest feature level whose members can read it.
-    pub fn level(&self) -> u32 {
-        if !self.backpressure.is_empty() {
-            RULES_V3_LEVEL
-        } else if !self.original_limits.is_empty() || self.rules.iter().any(|rule| rule.overdraft) {
-            RULES_V2_LEVEL
-        } else {
-            1
-        }
-    }
-
     /// The command that stores it in the group.
     pub fn command(&self) -> Command {
-        let (version, text) = (
-            self.version,
-            serde_json::to_string(self).expect("rules are JSON"),
-        );
-        match self.level() {
-            RULES_V3_LEVEL => Command::RulesV3 { version, text },
-            RULES_V2_LEVEL => Command::RulesV2 { version, text },
-            _ => Command::Rules { version, text },
+        Command::Rules {
+            version: self.version,
+            text: serde_json::to_string(self).expect("rules are JSON"),
         }
     }
 

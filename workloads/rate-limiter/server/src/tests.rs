@@ -217,19 +217,19 @@ fn the_members_agree_on_the_latest_rules_that_any_of_them_has() {
         Some(Command::Rules { version, text })
     };
     let agree =
-        |set: RuleSet| rule_store.sync_with_group(Some((set.version, text(&set).as_bytes())), 1);
-    assert_eq!(rule_store.sync_with_group(None, 1), command(1));
+        |set: RuleSet| rule_store.sync_with_group(Some((set.version, text(&set).as_bytes())));
+    assert_eq!(rule_store.sync_with_group(None), command(1));
     assert_eq!(agree(rules(1, RULES)), None);
     // Newer rules from the group take effect here too.
     assert_eq!(agree(rules(3, "[]")), None);
     assert_eq!(rule_store.snapshot().version, 3);
     // The file's rules take effect only once the group stores them.
     rule_store.stage(rules(4, RULES));
-    assert_eq!(rule_store.sync_with_group(Some((3, b"")), 1), command(4));
+    assert_eq!(rule_store.sync_with_group(Some((3, b""))), command(4));
     assert_eq!(rule_store.snapshot().version, 3);
     // Rules that this build cannot parse.
     assert_eq!(
-        rule_store.sync_with_group(Some((5, br#"{"version": 5, "rules": [{}]}"#)), 1),
+        rule_store.sync_with_group(Some((5, br#"{"version": 5, "rules": [{}]}"#))),
         None
     );
     assert_eq!(
@@ -485,14 +485,14 @@ fn a_member_that_starts_after_an_edit_gets_the_counter_keys_from_the_group() {
     for (next, limit) in [(2, 20), (3, 5)] {
         // Each member starts with the edited file, and knows no earlier limit.
         let [proposer, other] = [(); 2].map(|()| limiter_with(monthly(next, limit)).1);
-        let command = proposer.sync_with_group(Some((stored.0, stored.1.as_bytes())), 2);
-        let Some(Command::RulesV2 { version, text }) = command else {
+        let command = proposer.sync_with_group(Some((stored.0, stored.1.as_bytes())));
+        let Some(Command::Rules { version, text }) = command else {
             unreachable!("{command:?}");
         };
         stored = (version, text);
         for rule_store in [proposer, other] {
             assert_eq!(
-                rule_store.sync_with_group(Some((version, stored.1.as_bytes())), 2),
+                rule_store.sync_with_group(Some((version, stored.1.as_bytes()))),
                 None
             );
             assert_eq!(
@@ -501,26 +501,6 @@ fn a_member_that_starts_after_an_edit_gets_the_counter_keys_from_the_group() {
             );
         }
     }
-}
-
-#[test]
-fn a_group_at_level_1_stores_only_rules_that_older_members_can_read() {
-    let stored = serde_json::to_vec(&monthly(1, 10)).unwrap();
-    let propose = |set, level| {
-        limiter_with(set)
-            .1
-            .sync_with_group(Some((1, &stored)), level)
-    };
-    let text = serde_json::to_string(&monthly(2, 20)).unwrap();
-    let plain = Command::Rules { version: 2, text };
-    assert_eq!(propose(monthly(2, 20), 1), Some(plain));
-    let overdraft = || rules(2, r#"[{"name": "a", "limit": 1, "overdraft": true}]"#);
-    assert_eq!(propose(overdraft(), 1), None);
-    assert_eq!(propose(overdraft(), 2).map(|it| it.level()), Some(2));
-    let protected = r#"{"version": 2, "rules": [], "backpressure": {"services": [{"name": "a"}]}}"#;
-    let protected = RuleSet::read(protected).unwrap();
-    assert_eq!(propose(protected.clone(), 2), None);
-    assert_eq!(propose(protected, 3).map(|it| it.level()), Some(3));
 }
 
 #[tokio::test]

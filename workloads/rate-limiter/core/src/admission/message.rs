@@ -73,7 +73,7 @@ pub(super) struct Report {
     /// By priority.
     #[prost(message, repeated, tag = "16")]
     pub outcomes: Vec<OutcomeCounts>,
-    /// Of the successes in `samples`. Empty from members of 0.4.
+    /// Of the successes in `samples`.
     #[prost(message, required, tag = "17")]
     pub latencies: Histogram,
 }

@@ -79,6 +79,6 @@ pub enum Outcome {
     Failure = 1,
     /// The caller left before the response.
     Cancelled = 2,
-    /// The service declined it with 429 or `RESOURCE_EXHAUSTED`. Members of 0.4 take it for a success.
+    /// The service declined it with 429 or `RESOURCE_EXHAUSTED`.
     Refused = 3,
 }

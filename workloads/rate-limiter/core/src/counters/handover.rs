@@ -15,8 +15,7 @@ use crate::state::State;
 
 /// A chunk is closed once it exceeds this size.
 const CHUNK_BYTES: usize = 1 << 18;
-/// Marks a quota lease record, in the position of a counter's algorithm tag. Leases come last in a chunk: older builds stop
-/// there.
+/// Marks a quota lease record, in the position of a counter's algorithm tag. Leases come last in a chunk.
 const LEASE_TAG: u8 = u8::MAX;
 
 /// Encoded chunks, by recipient.

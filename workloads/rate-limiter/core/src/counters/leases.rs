@@ -6,7 +6,7 @@
 //!
 //! A holder keeps spending when the counter moves, and may not even learn of the move. So the lease is handed over too, and
 //! counted when it ends: counted only at the handover, it would leave the window too soon. It is also counted at the
-//! handover, for checkpoints and for recipients of older builds, which know no leases.
+//! handover, for checkpoints.
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;

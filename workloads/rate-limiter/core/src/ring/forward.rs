@@ -56,8 +56,7 @@ pub struct ForwardedResponse {
     pub(super) overrides: Option<(u64, String)>,
     #[serde(rename = "leads")]
     pub(super) is_leader: bool,
-    /// The cluster's feature level (like Kafka's `metadata.version`). Voters of level 1 do not send it.
-    #[serde(default)]
+    /// The cluster's feature level (like Kafka's `metadata.version`). A non-voter of release 0.6.0 waits for it.
     pub(super) level: u32,
 }
 

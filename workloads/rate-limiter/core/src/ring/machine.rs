@@ -5,7 +5,7 @@ use quorate_multi_raft_core::metadata::{self, Get};
 use quorate_multi_raft_core::{MIN_INDEX_JUMP, StateMachine, Txn, undecodable};
 use quorate_store::StateError;
 
-use super::{Command, Ring};
+use super::{Command, MIN_FEATURE_LEVEL, Ring};
 use crate::overrides::OverrideSet;
 
 const RING: &[u8] = b"ring";
@@ -42,9 +42,7 @@ impl Machine {
 impl StateMachine for Machine {
     fn apply(&self, txn: &mut Txn<'_, '_>, _: u64, command: Bytes) -> Result<Bytes, StateError> {
         match decode(&command)? {
-            Command::Rules { version, text }
-            | Command::RulesV2 { version, text }
-            | Command::RulesV3 { version, text } => {
+            Command::Rules { version, text } => {
                 let known = versioned_text(txn.get(RULES)?)?;
                 if known.is_none_or(|(known, _)| known < version) {
                     let stored = [&version.to_be_bytes()[..], text.as_bytes()].concat();
@@ -77,6 +75,10 @@ impl StateMachine for Machine {
 
     fn required_level(&self, command: &Bytes) -> Result<u32, StateError> {
         Ok(decode(command)?.level())
+    }
+
+    fn min_level(&self) -> u32 {
+        MIN_FEATURE_LEVEL
     }
 
     /// The metadata is small, and a restarted member cannot join the ring without it.
@@ -183,8 +185,27 @@ mod tests {
     }
 
     #[test]
+    fn rules_are_read_under_each_stored_name_and_written_under_the_latest() {
+        let store = quorate_store::MapStore::default();
+        for (version, name) in (1..).zip(["Rules", "RulesV2", "RulesV3"]) {
+            let command = format!(r#"{{"{name}":{{"version":{version},"text":"{name}"}}}}"#);
+            apply_command(&Machine, &store, metadata::GROUP, command.into()).unwrap();
+            let state = metadata::applied::<Machine>(&store).unwrap().unwrap();
+            assert_eq!(state.rules, Some((version, name.into())));
+        }
+        let command = Command::Rules {
+            version: 1,
+            text: String::new(),
+        };
+        assert_eq!(
+            Machine::encode(&command),
+            r#"{"RulesV3":{"version":1,"text":""}}"#
+        );
+    }
+
+    #[test]
     fn a_command_above_the_feature_level_is_refused() {
-        for command in [JOIN, LEAVE, SET_RULES].map(Bytes::from) {
+        for command in [JOIN, LEAVE].map(Bytes::from) {
             let refused = Refused::TooNew {
                 needed: 1,
                 level: 0,
@@ -192,9 +213,6 @@ mod tests {
             assert_eq!(check_command(&Machine, &command, 0), Err(refused));
             assert_eq!(check_command(&Machine, &command, FIRST_LEVEL), Ok(1));
         }
-        let command = Bytes::from(r#"{"RulesV2":{"version":1,"text":""}}"#);
-        assert!(check_command(&Machine, &command, FIRST_LEVEL).is_err());
-        assert_eq!(check_command(&Machine, &command, 2), Ok(2));
         for command in [
             r#"{"RulesV3":{"version":1,"text":""}}"#,
             r#"{"Overrides":{"base":0,"changes":[],"now":0}}"#,

@@ -13,7 +13,7 @@ pub(crate) const KIND: u8 = 0;
 
 /// In wire order.
 const ON_PARTITION: [OnPartition; 3] = [OnPartition::Local, OnPartition::Deny, OnPartition::Allow];
-/// In wire order. Only rules with `overdraft` send `ForceConsume`, and a group accepts those from feature level 2.
+/// In wire order.
 const ACTIONS: [Action; 3] = [Action::Consume, Action::Refund, Action::ForceConsume];
 
 /// Asks an owner to decide operations.

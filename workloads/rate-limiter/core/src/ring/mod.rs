@@ -96,21 +96,10 @@ pub enum Command {
     /// Removes a member from the ring.
     Leave(ProcessId),
     /// Stores the rules, unless newer ones are stored. The state machine treats them as opaque text.
+    ///
+    /// Stored log entries and members of release 0.6.0 also use the two other names.
+    #[serde(rename = "RulesV3", alias = "RulesV2", alias = "Rules")]
     Rules {
-        /// Rises with every change of the rules.
-        version: u64,
-        /// All rules.
-        text: String,
-    },
-    /// Like `Rules`, for text that members of feature level 1 cannot read: `overdraft` or original limits.
-    RulesV2 {
-        /// Rises with every change of the rules.
-        version: u64,
-        /// All rules.
-        text: String,
-    },
-    /// Like `Rules`, for text that members of feature level 2 cannot read: `backpressure`.
-    RulesV3 {
         /// Rises with every change of the rules.
         version: u64,
         /// All rules.
@@ -127,20 +116,19 @@ pub enum Command {
     },
 }
 
-/// The feature level of [`Command::RulesV2`].
-pub const RULES_V2_LEVEL: u32 = 2;
-/// The feature level of [`Command::RulesV3`] and [`Command::Overrides`].
-pub const RULES_V3_LEVEL: u32 = 3;
+/// The highest feature level of this build.
+pub const FEATURE_LEVEL: u32 = 3;
+/// The level that all members have. A command above it must wait for the group's level.
+const MIN_FEATURE_LEVEL: u32 = 3;
 
 impl Command {
     /// The feature level that the group must have reached before it accepts this. A new variant, field or meaning takes the
-    /// next level, and the server's `FEATURE_LEVEL` rises with it.
+    /// next level, and [`FEATURE_LEVEL`] rises with it.
     #[must_use]
     pub fn level(&self) -> u32 {
         match self {
-            Self::Join { .. } | Self::Leave(_) | Self::Rules { .. } => 1,
-            Self::RulesV2 { .. } => RULES_V2_LEVEL,
-            Self::RulesV3 { .. } | Self::Overrides { .. } => RULES_V3_LEVEL,
+            Self::Join { .. } | Self::Leave(_) => 1,
+            Self::Rules { .. } | Self::Overrides { .. } => 3,
         }
     }
 
@@ -237,10 +225,7 @@ impl Ring {
                 }
                 leaves
             }
-            Command::Rules { .. }
-            | Command::RulesV2 { .. }
-            | Command::RulesV3 { .. }
-            | Command::Overrides { .. } => false,
+            Command::Rules { .. } | Command::Overrides { .. } => false,
         };
         self.version += u64::from(changed);
         changed

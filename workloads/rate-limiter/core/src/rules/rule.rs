@@ -38,7 +38,7 @@ pub struct Rule {
 
 /// The limit from which a rule's counter keys are derived.
 ///
-/// Stored keys and those of older members are a hash over the whole quota. Hashing the original limit instead of the current one
+/// Counter keys are a hash over the whole quota. Hashing the original limit instead of the current one
 /// keeps the keys, and so the usage, when a limit is edited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

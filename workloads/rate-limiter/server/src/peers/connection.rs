@@ -11,7 +11,7 @@ use quorate_member_runtime::peer::{PeerConfig, PeerLimits, PeerStream};
 use quorate_rate_limiter_core::notification::Notification;
 use quorate_rate_limiter_core::ring::{DecideRequest, DecideResponse, Ring};
 use quorate_rate_limiter_core::{CounterOp, DecisionMode, OpResult};
-use quorate_server_base::trace::{self, Span, SpanKind, TraceContext};
+use quorate_server_base::trace::{Span, SpanKind, TraceContext};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use tokio::time::timeout;
 
@@ -136,7 +136,7 @@ impl PeerConnection {
     }
 
     /// Whether the peer has handled everything that was queued on connection `generation`. A peer
-    /// of any release answers an empty request, and does so after all earlier messages.
+    /// answers an empty request, and does so after all earlier messages.
     pub async fn confirm(&self, generation: u64) -> bool {
         let (response, answered) = oneshot::channel();
         let request = Outbound::Request(PendingRequest {
@@ -198,10 +198,6 @@ async fn discard_queued(queue: &mut mpsc::Receiver<Outbound>) {
 /// Sends queued messages and dispatches responses, until all handles are gone or the connection fails.
 async fn exchange(mut stream: PeerStream, queue: &mut mpsc::Receiver<Outbound>) -> io::Result<()> {
     let (mut waiting, mut last) = (HashMap::new(), 0_u64);
-    let mut accepts_traces = false;
-    if trace::is_exporting() {
-        stream.send(&trace_frame::PROBE.encode()).await?;
-    }
     loop {
         tokio::select! {
             first = queue.recv() => {
@@ -214,7 +210,7 @@ async fn exchange(mut stream: PeerStream, queue: &mut mpsc::Receiver<Outbound>) 
                         Outbound::Notification(notice) => notice,
                         Outbound::Chunk(chunk, _place) => chunk,
                         Outbound::Request(asked) => {
-                            if let Some(trace) = asked.trace.filter(|_| accepts_traces) {
+                            if let Some(trace) = asked.trace {
                                 stream.feed(&trace_frame::encode(trace)).await?;
                             }
                             last += 1;
@@ -235,7 +231,6 @@ async fn exchange(mut stream: PeerStream, queue: &mut mpsc::Receiver<Outbound>) 
             }
             frame = stream.recv() => {
                 let answer = DecideResponse::decode(&frame?).map_err(io::Error::other)?;
-                accepts_traces |= answer.number == trace_frame::SUPPORTED;
                 if let Some(asked) = waiting.remove(&answer.number) {
                     // The caller may have timed out.
                     let _ = asked.send(answer.results);

@@ -33,16 +33,15 @@ pub fn start_controller(
             Output::Respond(reply_to, response) => drop(reply_to.send(response)),
             Output::Sync {
                 metadata,
-                level,
                 read_started,
             } => {
                 let rules = metadata.rules.as_ref();
                 let rules = rules.map(|(version, text)| (*version, &text[..]));
-                let rules = block_in_place(|| rule_store.sync_with_group(rules, level));
+                let rules = block_in_place(|| rule_store.sync_with_group(rules));
                 let overrides = metadata.overrides.as_ref();
                 let overrides = overrides.map(|(version, text)| (*version, &text[..]));
                 let overrides =
-                    block_in_place(|| rule_store.sync_overrides(overrides, level, read_started));
+                    block_in_place(|| rule_store.sync_overrides(overrides, read_started));
                 peers.on_ring(metadata.ring.clone(), Some(read_started));
                 return Some(peers.update(|membership, now| {
                     let own = membership.next_command(&metadata.ring, now);

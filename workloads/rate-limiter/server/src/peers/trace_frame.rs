@@ -1,7 +1,4 @@
 //! The frame that carries the trace context of the request after it.
-//!
-//! A member of version 0.3 closes the connection on an unknown frame. So the sender first probes
-//! with an empty request. An old member echoes its number, and a new one answers [`SUPPORTED`].
 
 use quorate_rate_limiter_core::DecisionMode;
 use quorate_rate_limiter_core::ring::DecideRequest;
@@ -10,7 +7,8 @@ use quorate_server_base::trace::TraceContext;
 /// The first byte. No other message starts with it.
 const KIND: u8 = b'T';
 
-/// Real requests are numbered from 1.
+/// A member of release 0.6.0 sends this first, and trace frames only after the response. Real
+/// requests are numbered from 1.
 pub(super) const PROBE: DecideRequest = DecideRequest {
     number: 0,
     version: u64::MAX,

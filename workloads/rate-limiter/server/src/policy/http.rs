@@ -143,12 +143,6 @@ impl PolicyApi {
                     "A cluster holds up to {MAX_OVERRIDES} overrides of {MAX_OVERRIDE_BYTES} bytes in all. Delete some first."
                 ),
             ).cause(Cause::Quota),
-            Ok(Ok(Outcome::LevelTooLow)) => ApiError::new(
-                StatusCode::SERVICE_UNAVAILABLE,
-                "feature-level",
-                "Upgrade incomplete",
-                "Overrides need feature level 3. Try again when all members are upgraded.",
-            ).cause(Cause::FeatureLevel),
             Ok(Err(_)) | Err(_) => ApiError::new(
                 StatusCode::GATEWAY_TIMEOUT,
                 "outcome-unknown",

@@ -4,15 +4,13 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use quorate_rate_limiter_core::overrides::Change;
-use quorate_rate_limiter_core::ring::{Command, RULES_V3_LEVEL};
+use quorate_rate_limiter_core::ring::Command;
 use tokio::sync::oneshot;
 
 use super::snapshot::{OverrideSnapshot, now};
 
 const MAX_PENDING: usize = 1024;
 const MAX_BATCH: usize = 128;
-/// The operator raises a new cluster's feature level just after it has become Ready.
-const LEVEL_WAIT: Duration = Duration::from_secs(4);
 
 /// The result of a write.
 #[derive(Debug, PartialEq, Eq)]
@@ -21,8 +19,6 @@ pub enum Outcome {
     Stored,
     /// The set of overrides is at its limit.
     Full,
-    /// Some members run a version without overrides.
-    LevelTooLow,
 }
 
 struct Pending {
@@ -56,12 +52,7 @@ impl OverrideWriter {
     }
 
     /// Completes the writes that a read shows, and returns the command for the others.
-    pub fn on_read(
-        &self,
-        read: &OverrideSnapshot,
-        level: u32,
-        read_started: Duration,
-    ) -> Option<Command> {
+    pub fn on_read(&self, read: &OverrideSnapshot, read_started: Duration) -> Option<Command> {
         let mut pending = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         pending.retain(|it| !it.reply.is_closed());
         if pending.is_empty() {
@@ -76,8 +67,6 @@ impl OverrideWriter {
                 None
             } else if read.stored.reflects(change) {
                 Some(Outcome::Stored)
-            } else if level < RULES_V3_LEVEL {
-                (read_started >= write.submitted + LEVEL_WAIT).then_some(Outcome::LevelTooLow)
             } else if changes.len() == MAX_BATCH || changes.iter().any(|it| it.id() == change.id())
             {
                 None
@@ -116,28 +105,23 @@ mod tests {
             tenant: "t".into(),
         };
         let mut outcome = writer.submit(delete, 2 * SECOND).unwrap();
-        writer.on_read(&empty, RULES_V3_LEVEL, SECOND);
+        writer.on_read(&empty, SECOND);
         assert!(outcome.try_recv().is_err());
-        writer.on_read(&empty, RULES_V3_LEVEL, 3 * SECOND);
+        writer.on_read(&empty, 3 * SECOND);
         assert_eq!(outcome.try_recv(), Ok(Outcome::Stored));
     }
 
     #[test]
-    fn a_write_is_proposed_only_at_its_level_and_while_its_caller_waits() {
+    fn a_write_is_proposed_only_while_its_caller_waits() {
         let (writer, empty) = (OverrideWriter::default(), OverrideSnapshot::default());
         let item = r#"{"rule": "a", "key": "k", "tenant": "t", "limit": 1}"#;
         let put = Change::Put(serde_json::from_str::<Override>(item).unwrap());
-        let mut outcome = writer.submit(put.clone(), SECOND).unwrap();
-        assert_eq!(writer.on_read(&empty, 2, SECOND), None);
-        assert!(outcome.try_recv().is_err());
-        assert_eq!(writer.on_read(&empty, 2, SECOND + LEVEL_WAIT), None);
-        assert_eq!(outcome.try_recv(), Ok(Outcome::LevelTooLow));
         let mut outcome = writer.submit(put, SECOND).unwrap();
         for _ in 0..2 {
-            assert!(writer.on_read(&empty, RULES_V3_LEVEL, SECOND).is_some());
+            assert!(writer.on_read(&empty, SECOND).is_some());
             assert!(outcome.try_recv().is_err());
         }
         drop(outcome);
-        assert_eq!(writer.on_read(&empty, RULES_V3_LEVEL, SECOND), None);
+        assert_eq!(writer.on_read(&empty, SECOND), None);
     }
 }

@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_multi_raft_core::FIRST_LEVEL;
 use quorate_multi_raft_core::metadata::{self, Effect, Input};
 
 use super::forward::{
@@ -17,7 +16,7 @@ use super::forward::{
 };
 use super::machine::{Machine, Metadata};
 use super::membership::{RENEW_INTERVAL, RETRY_INTERVAL};
-use super::{Command, ProcessId, Ring};
+use super::{Command, MIN_FEATURE_LEVEL, ProcessId, Ring};
 
 /// The delay before reading back this member's own proposal.
 const REREAD_DELAY: Duration = Duration::from_millis(5);
@@ -52,10 +51,9 @@ pub enum Event<R> {
 pub enum Output<R> {
     /// Call [`super::Membership::on_member_count`].
     MemberCount(usize),
-    /// Apply the rules and the ring of a read, and respond with [`Event::Synced`]. `level` is the cluster's feature level.
+    /// Apply the rules and the ring of a read, and respond with [`Event::Synced`].
     Sync {
         metadata: Arc<Metadata>,
-        level: u32,
         read_started: Duration,
     },
     /// Apply a ring that was read for a non-voter, with the start of the read.
@@ -181,7 +179,7 @@ impl<R> Controller<R> {
             next_read: Some(now),
             must_read: false,
             metadata: Arc::default(),
-            level: FIRST_LEVEL,
+            level: MIN_FEATURE_LEVEL,
             is_leader: false,
             group: Vec::new(),
             jobs: BTreeMap::new(),
@@ -336,10 +334,8 @@ impl<R> Controller<R> {
             return out.push(Effect::Output(Output::ReadFailed));
         };
         self.metadata = Arc::clone(&metadata);
-        let level = self.level;
         out.push(Effect::Output(Output::Sync {
             metadata,
-            level,
             read_started,
         }));
     }
@@ -355,7 +351,6 @@ impl<R> Controller<R> {
         forwarder.has_leader = response.as_ref().is_some_and(|it| it.is_leader);
         forwarder.voter = (forwarder.voter + usize::from(!forwarder.has_leader)) % self.voters;
         let read = response.map(|response| {
-            self.level = response.level;
             Arc::new(Metadata {
                 ring: response.ring,
                 rules: or_known(response.rules, self.metadata.rules.as_ref()),
