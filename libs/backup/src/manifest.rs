@@ -5,12 +5,8 @@ use quorate_wire::{BackupPart, DataSettings};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// The version of the manifest and of the block encoding.
-pub(crate) const FORMAT: u64 = 1;
-/// The version of a part with chunks. An older reader would verify it without them.
-pub(crate) const INCREMENTAL_FORMAT: u64 = 2;
-/// The version of a part whose data is in several objects.
-pub(crate) const SEGMENTED_FORMAT: u64 = 3;
+/// The version of the manifest and of the block encoding. Format 1 had no chunks, and format 2 no segments.
+pub(crate) const FORMAT: u64 = 3;
 
 /// What a part holds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,28 +52,25 @@ pub(crate) struct Manifest {
     /// The stored size of its chunks, if it is incremental.
     #[serde(rename = "chunkBytes", skip_serializing_if = "Option::is_none")]
     pub chunk_bytes: Option<u64>,
-    /// The sizes of the objects that hold its data, if there are several.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// The sizes of the objects that hold its data.
+    #[serde(default)]
     pub segments: Vec<u64>,
 }
 
 impl Manifest {
-    pub fn segment_sizes(&self) -> &[u64] {
-        if self.segments.is_empty() {
-            std::slice::from_ref(&self.bytes)
-        } else {
-            &self.segments
-        }
-    }
-
     /// Checks the version first, because a newer manifest may have other fields.
     pub fn parse(json: &[u8]) -> Result<Self> {
         let json: Value = serde_json::from_slice(json).context("its manifest is corrupt")?;
         let format = json["format"].as_u64().unwrap_or(FORMAT);
         ensure!(
-            format <= SEGMENTED_FORMAT,
-            "it has the newer format {format}, and this version reads up to {SEGMENTED_FORMAT}; use a newer version"
+            format <= FORMAT,
+            "it has the newer format {format}, and this version reads up to {FORMAT}; use a newer version"
         );
-        serde_json::from_value(json).context("its manifest is corrupt")
+        let mut manifest: Self = serde_json::from_value(json).context("its manifest is corrupt")?;
+        if manifest.segments.is_empty() {
+            // Before format 3, the data was in one object.
+            manifest.segments = vec![manifest.bytes];
+        }
+        Ok(manifest)
     }
 }

@@ -7,7 +7,7 @@ use object_store::ObjectStoreExt;
 use quorate_wire::BackupPart;
 
 use crate::blocks::{self, BLOCK_BYTES};
-use crate::manifest::{Contents, FORMAT, INCREMENTAL_FORMAT, Manifest, SEGMENTED_FORMAT};
+use crate::manifest::{Contents, FORMAT, Manifest};
 use crate::reader::PartReader;
 use crate::store::BackupStore;
 use crate::upload::Upload;
@@ -31,7 +31,7 @@ impl BackupStore {
     }
 
     /// Writes a backup of one part, and a second stream of records. That attachment is stored as a
-    /// part beyond the count, so releases that do not know it still restore the rest.
+    /// part beyond the count.
     pub fn write_with_attachment(
         &self,
         name: &str,
@@ -69,16 +69,9 @@ impl BackupStore {
                 return Err(error);
             }
         };
-        let mut segments = upload.finish()?;
-        // Each part gets the oldest format that can describe it, so that older releases read it.
-        let format = if segments.len() > 1 {
-            SEGMENTED_FORMAT
-        } else {
-            segments.clear();
-            chunk_bytes.map_or(FORMAT, |_| INCREMENTAL_FORMAT)
-        };
+        let segments = upload.finish()?;
         let manifest = Manifest {
-            format,
+            format: FORMAT,
             chunk_bytes,
             part,
             contents,
@@ -166,6 +159,6 @@ pub fn encode_part(
         bytes,
         sha256,
         chunk_bytes: None,
-        segments: Vec::new(),
+        segments: vec![bytes],
     })?)
 }

@@ -95,7 +95,7 @@ impl<'a> PartReader<'a> {
     fn open_segment(&self) -> Result<Option<Download<'a>>> {
         let index = self.manifest.part.index;
         let mut offset = self.downloaded;
-        for (segment, &expected) in self.manifest.segment_sizes().iter().enumerate() {
+        for (segment, &expected) in self.manifest.segments.iter().enumerate() {
             if offset >= expected {
                 offset -= expected;
                 continue;

@@ -68,7 +68,6 @@ fn records_return_in_order_and_a_finished_part_is_not_overwritten() {
 fn a_large_part_continues_in_further_objects_and_can_be_read_from_any_block() {
     with_store(|store, folder| {
         write(store, "small", (0, 1), 100_000);
-        assert_eq!(store.manifest("small", 0).unwrap().unwrap().format, 1);
         let segment_bytes = store.open("small").unwrap().stored_bytes() / 4;
         let store = store.clone().with_segment_bytes(segment_bytes);
         write(&store, "a", (0, 1), 100_000);
@@ -91,6 +90,22 @@ fn a_large_part_continues_in_further_objects_and_can_be_read_from_any_block() {
 
         fs::remove_file(folder.join("a/part-0.3.data")).unwrap();
         assert!(error_of(&store, "a").contains("is missing"));
+    });
+}
+
+#[test]
+fn a_manifest_without_segments_describes_one_object() {
+    with_store(|store, folder| {
+        write(store, "a", (0, 1), 20);
+        let file = folder.join("a/part-0.json");
+        let mut manifest: serde_json::Value =
+            serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
+        assert_eq!(manifest["format"], 3);
+        manifest["format"] = 1.into();
+        let fields = manifest.as_object_mut().unwrap();
+        assert!(fields.remove("segments").is_some());
+        fs::write(&file, manifest.to_string()).unwrap();
+        store.open("a").unwrap().verify().unwrap();
     });
 }
 

@@ -23,7 +23,6 @@ pub(super) fn lines(valid: &ValidCache) -> String {
         let acknowledge = valid.acknowledge;
         let _ = writeln!(file, "mode: {:?}\nacknowledge: {acknowledge:?}", valid.mode);
     }
-    // Earlier releases reject these keys.
     if valid.ttl_jitter_percent > 0 {
         let _ = writeln!(file, "ttlJitterPercent: {}", valid.ttl_jitter_percent);
     }
