@@ -45,13 +45,13 @@ fn random_condition(rng: &mut Rng) -> &'static str {
 }
 
 /// A task that lists items, a fan-out, perhaps its follower, and a join.
-fn random_tasks(index: usize, level: u32, rng: &mut Rng) -> Vec<Value> {
+fn random_tasks(index: usize, rng: &mut Rng) -> Vec<Value> {
     let mut tasks = Vec::from(["first", "each", "join"].map(|name| random_job(index, name, rng)));
     tasks[1]["itemsFrom"] = json!("first");
-    tasks[1]["toleratedFailures"] = json!(u8::from(level >= 2 && rng.u8(..3) == 0));
-    tasks[1]["failFast"] = json!(level >= 3 && rng.bool());
+    tasks[1]["toleratedFailures"] = json!(u8::from(rng.u8(..3) == 0));
+    tasks[1]["failFast"] = json!(rng.bool());
     let mut last = "each";
-    if level >= 3 && rng.bool() {
+    if rng.bool() {
         last = "next";
         tasks.push(random_job(index, last, rng));
         tasks[3]["follows"] = json!("each");
@@ -178,7 +178,6 @@ impl World {
     fn submit_random(&mut self) {
         let index = self.kind.submissions.len();
         let key = index.to_string();
-        let level = self.kind.level;
         let tenant = ["a", "b"][self.shape.pick(2, &mut self.rng)];
         let after = self.random_predecessors(tenant);
         let rng = &mut self.rng;
@@ -191,8 +190,8 @@ impl World {
             let spec = from_value(job).expect("the spec is valid");
             return self.add_submission(tenant, Request::SubmitJob(spec, Some(key)));
         }
-        let limits = [(); 2].map(|()| (level >= 2 && rng.u8(..3) == 0).then(|| rng.usize(1..3)));
-        let mut tasks = random_tasks(index, level, rng);
+        let limits = [(); 2].map(|()| (rng.u8(..3) == 0).then(|| rng.usize(1..3)));
+        let mut tasks = random_tasks(index, rng);
         tasks[1]["parallelism"] = json!(limits[1]);
         let spec = json!({ "tasks": tasks, "parallelism": limits[0], "after": after });
         let spec: WorkflowSpec = from_value(spec).expect("the spec is valid");
@@ -210,7 +209,7 @@ impl World {
         let mut after = Vec::new();
         let jobs = self.kind.oracle.jobs.values().rev();
         for job in jobs.filter(|job| job.tenant == tenant).take(2) {
-            if self.kind.level >= 3 && self.kind.load == Load::Mixed && self.rng.u8(..3) == 0 {
+            if self.kind.load == Load::Mixed && self.rng.u8(..3) == 0 {
                 after.push(
                     json!({ "id": submission_id(job), "when": random_condition(&mut self.rng) }),
                 );
@@ -294,12 +293,6 @@ impl World {
                 self.kind.submissions[index].is_acknowledged |= !is_reply_lost;
             }
             Err(Error::NotLeader | Error::OutcomeUnknown) => {}
-            Err(error) if error.to_string().contains("feature level 2") => {
-                self.counters.add("submissions refused at level 1")
-            }
-            Err(error) if error.to_string().contains("feature level 3") => {
-                self.counters.add("submissions refused at level 2")
-            }
             other => panic!("submission {index} got {other:?}"),
         }
     }

@@ -1,7 +1,7 @@
 //! A cron job whose runs call a webhook. Across failovers, no scheduled time is used twice, runs do
 //! not overlap, the schedule continues, and every finished run is reported. A repeated backfill
-//! runs once for each of its times, in order, unless it is cancelled. From feature level 4, every
-//! scheduled time has a run or is recorded as skipped.
+//! runs once for each of its times, in order, unless it is cancelled. Every scheduled time has a
+//! run or is recorded as skipped.
 
 use quorate_job_queue_core::api::{Caller, Request};
 use quorate_job_queue_core::controller::Call;
@@ -26,11 +26,7 @@ fn scheduled_time(job: &Job) -> u64 {
 impl World {
     /// Fault: a tenant creates the cron job.
     pub(super) fn start_cron(&mut self, _: usize) {
-        let offset_seconds = if self.kind.level >= 3 && self.rng.bool() {
-            3600
-        } else {
-            0
-        };
+        let offset_seconds = if self.rng.bool() { 3600 } else { 0 };
         self.kind.cron.get_or_insert(CronClient {
             offset_seconds,
             ..CronClient::default()
@@ -52,11 +48,9 @@ impl World {
             .filter(|job| BACKFILL.contains(&scheduled_time(job)) && !job.state.is_finished())
     }
 
-    /// Sometimes cancels the backfill. Its runs are marked unless it began below feature level 4.
+    /// Sometimes cancels the backfill.
     fn maybe_cancel_backfill(&mut self) {
-        let rows = &self.kind.oracle.job_rows;
-        let ids = self.unfinished_backfill_runs().map(|job| job.id);
-        let ids = Vec::from_iter(ids.filter(|id| rows[id]["backfillOf"] == CRON));
+        let ids = Vec::from_iter(self.unfinished_backfill_runs().map(|job| job.id));
         if !ids.is_empty() && self.rng.u8(..6) == 0 {
             self.counters.add("backfills cancelled");
             self.cancel(
@@ -176,7 +170,7 @@ impl World {
     /// Each second that the schedule passes gets a run or a record, and a backfill makes it skip none.
     fn check_skipped_times(&mut self) {
         // After the faults, the cron job may be deleted and created again.
-        let is_checked = self.kind.oracle.is_level_4 && self.phase == Phase::Faults;
+        let is_checked = self.phase == Phase::Faults;
         let Some(row) = self.kind.oracle.cron_row.as_ref().filter(|_| is_checked) else {
             return;
         };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use fastrand::Rng;
 use quorate_job_queue_core::controller::{Call, JobController, Output, Reply};
-use quorate_job_queue_core::machine::JobMachine;
+use quorate_job_queue_core::machine::{FORMAT, JobMachine};
 use quorate_job_queue_core::state::{Rows, State};
 use quorate_job_queue_core::storage::{ReadError, Store};
 use quorate_job_queue_core::{agent, controller};
@@ -89,9 +89,6 @@ impl Kind for JobQueue {
         "attempts requeued by a drain",
         "jobs failed for lost attempts",
         "parallelism limits reached",
-        "rows checked at level 1",
-        "submissions refused at level 1",
-        "submissions refused at level 2",
         "successors checked",
         "followers started",
         "fan-outs failed fast",
@@ -178,16 +175,10 @@ impl Kind for JobQueue {
             Load::BlockedGang(longest) => (ms(6000), if longest > ms(1000) { 2 } else { 5 }),
             _ => (ms(rng.u64(5000..8000)), 16),
         };
-        let level: u32 = [1, 2, 2, 3, 3, 4, 4, 4][rng.usize(..8)];
-        let upgrade_at = if level > 1 && rng.u8(..3) == 0 {
-            rng.u64(..duration)
-        } else {
-            0
-        };
         // The checks of guaranteed quotas assume that a batch commits quickly.
         let max_part_bytes =
             (load == Load::Mixed && rng.u8(..4) == 0).then(|| 256 * draw_size(rng, 8));
-        let has_files = load == Load::Mixed && level > 1 && schedulers > 1 && rng.bool();
+        let has_files = load == Load::Mixed && schedulers > 1 && rng.bool();
         let mix = FaultMix::draw(rng);
         let nemesis = Nemesis {
             faults: vec![
@@ -225,7 +216,7 @@ impl Kind for JobQueue {
                     load == Load::Mixed && mix.enables(rng),
                     World::roll_worker,
                 ),
-                (3, level > 1 && mix.enables(rng), World::start_cron),
+                (3, mix.enables(rng), World::start_cron),
             ],
             duration,
             interval: ms(rng.u64(200..900)),
@@ -242,8 +233,7 @@ impl Kind for JobQueue {
             max_wall_offset: ms(2000),
             nemesis,
             group: Some(GroupConfig {
-                feature_level: level,
-                upgrade_at,
+                feature_level: FORMAT,
                 max_snapshot_write: if load == Load::Mixed && rng.u8(..4) == 0 {
                     ms(300)
                 } else {
@@ -256,7 +246,7 @@ impl Kind for JobQueue {
             }),
             recovery_timeout: ms(120_000),
             description: format!(
-                "{schedulers} schedulers, {load:?}, level {level} at {upgrade_at}, parts of {max_part_bytes:?}, {policy}"
+                "{schedulers} schedulers, {load:?}, parts of {max_part_bytes:?}, {policy}"
             ),
         };
         let policy = Arc::new(serde_json::from_value(policy).expect("the policy is valid"));
@@ -288,8 +278,6 @@ impl Kind for JobQueue {
                 draws_raft_limits: max_part_bytes.is_none(),
                 delays_next_write: false,
                 drops_exit_responses: rng.bool(),
-                level,
-                upgrade_at,
                 clocks: BTreeMap::new(),
                 epochs: BTreeMap::new(),
                 probes: BTreeMap::new(),
@@ -305,7 +293,7 @@ impl Kind for JobQueue {
             if let Some(rate) = world.kind.transfer_rate {
                 world.limit_transfer_rate(rate);
             }
-            if world.kind.load == Load::Mixed && world.kind.level > 3 && world.rng.u8(..3) == 0 {
+            if world.kind.load == Load::Mixed && world.rng.u8(..3) == 0 {
                 world.start_cron(0);
             }
             if world.kind.load == Load::Mixed
@@ -445,14 +433,10 @@ impl Kind for JobQueue {
         match event {
             GroupEvent::Committed(applied) => {
                 let now = world.now();
-                let level = world.kind.level - u32::from(now < world.kind.upgrade_at);
-                world.kind.oracle.on_commit(
-                    applied,
-                    &world.kind.policy,
-                    level,
-                    now,
-                    &mut world.counters,
-                );
+                world
+                    .kind
+                    .oracle
+                    .on_commit(applied, &world.kind.policy, now, &mut world.counters);
                 world.check_cron_runs();
             }
             other => world.notify_controller(at, other),
@@ -523,7 +507,7 @@ impl Kind for JobQueue {
 
     /// A step of archiving moves up to 1,000 jobs, which is more than a run has in memory.
     fn max_step_bytes(&self) -> usize {
-        let archives = self.level > 3 && self.max_recent_bytes < usize::MAX;
+        let archives = self.max_recent_bytes < usize::MAX;
         let in_memory = self.oracle.jobs.len() - self.oracle.archive.job_count();
         (512 << 10) + usize::from(archives) * in_memory * ARCHIVED_JOB_BYTES
     }

@@ -47,7 +47,6 @@ pub(super) fn check(change: &JobChange<'_>, jobs: &Jobs, policy: &Policy) {
     }
 }
 
-/// Below feature level 4, the end of a wait for `after` may change it too.
 pub(super) fn check_submission_time(change: &JobChange<'_>) {
     let JobChange { old_row, row, .. } = *change;
     assert!(

@@ -16,7 +16,6 @@
 //! | `committed` | its view of the rows |
 //! | `lifecycle` | its checks on starts, stops and retries |
 //! | `dependencies` | its checks on workflows and `after` |
-//! | `levels` | its check that older members can load the rows |
 //! | `guarantees` | the checks that jobs within a quota start in time |
 //! | `removals` | the removal of a tenant and a pool, and the pruning of history |
 
@@ -29,7 +28,6 @@ mod files;
 mod guarantees;
 mod kind;
 mod leases;
-mod levels;
 mod lifecycle;
 mod limits;
 mod oracle;

@@ -14,8 +14,8 @@ use serde_json::Value;
 use super::archive::Archive;
 use super::committed::{JobChange, Jobs, is_ending, jobs_of, live_ranks, submission_id};
 use super::dependencies::{Dependencies, check_workflow};
+use super::lifecycle;
 use super::limits::Limits;
-use super::{levels, lifecycle};
 use crate::counters::Counters;
 use crate::harness::Applied;
 use crate::queue::{Time, ms};
@@ -70,8 +70,6 @@ pub(super) struct Oracle {
     workflows: BTreeMap<u64, Value>,
     pub workers: BTreeMap<String, Value>,
     pub cron_row: Option<Value>,
-    /// Whether all further batches are computed at feature level 4.
-    pub is_level_4: bool,
     /// The job or workflow of each rerun so far.
     reruns: Vec<u64>,
     /// Until when each process may run by its agent's lease, unless its exit was reported.
@@ -93,12 +91,10 @@ pub(super) struct Oracle {
 }
 
 impl Oracle {
-    /// `level` is the highest feature level that the group may have now.
     pub fn on_commit(
         &mut self,
         applied: &Applied,
         policy: &Policy,
-        level: u32,
         now: Time,
         counters: &mut Counters,
     ) {
@@ -113,19 +109,15 @@ impl Oracle {
             };
             let key = write.key.as_str();
             match (key.split('/').next(), value) {
-                (Some("row"), _) => self.on_row(key, value, level, policy, &mut written, counters),
+                (Some("row"), _) => self.on_row(key, value, policy, &mut written, counters),
                 (Some("archive"), _) => {
-                    assert!(level > 3, "upgrade: {key} is written at level {level}");
                     written
                         .removed
                         .extend(self.archive.on_write(key, value, &self.jobs, counters));
                 }
                 (Some("usage"), Some(json)) => self.on_usage(&parse(json), counters),
                 (Some("audit"), Some(json)) => written.on_audit(&parse(json)),
-                (Some("log"), Some(_)) if key.ends_with("/index") => {
-                    assert!(level > 1, "upgrade: {key} is written at level 1")
-                }
-                (Some("log"), Some(chunk)) => self.on_log(chunk),
+                (Some("log"), Some(chunk)) if !key.ends_with("/index") => self.on_log(chunk),
                 _ => {}
             }
         }
@@ -199,7 +191,6 @@ impl Oracle {
         &mut self,
         key: &str,
         json: Option<&[u8]>,
-        level: u32,
         policy: &Policy,
         written: &mut Written,
         counters: &mut Counters,
@@ -209,18 +200,10 @@ impl Oracle {
             self.archive.on_owner(name, json, &mut self.jobs);
         }
         // Parsing is most of the oracle's cost.
-        if level > 1 && !["job", "workflow", "worker", "cordon", "cron"].contains(&table) {
+        if !["job", "workflow", "worker", "cordon", "cron"].contains(&table) {
             return;
         }
         let row = json.map(parse);
-        match (&row, level) {
-            (Some(row), 1) => {
-                levels::check_level_1(key, row);
-                counters.add("rows checked at level 1");
-            }
-            (Some(row), 2 | 3) => levels::check_later_fields(key, row, level),
-            _ => {}
-        }
         self.limits.on_row(key, row.as_ref(), policy, counters);
         let id = || u64::from_str_radix(name, 16).expect("the key ends in an ID");
         match (table, json.zip(row)) {
@@ -276,9 +259,7 @@ impl Oracle {
                 clock: self.clock.at(now),
             };
             lifecycle::check(&change, &self.jobs, policy);
-            if self.is_level_4 {
-                lifecycle::check_submission_time(&change);
-            }
+            lifecycle::check_submission_time(&change);
             self.dependencies.check_job(&change, &self.jobs, counters);
             self.check_ended_ranks(&change, now, counters);
             written

@@ -8,7 +8,6 @@ use fastrand::Rng;
 use quorate_job_queue_core::api::{Caller, Request};
 use quorate_job_queue_core::controller::{self, Reply};
 use quorate_job_queue_core::error::Error;
-use quorate_job_queue_core::machine::FORMAT;
 use quorate_lab_plan::{Plan, WorkloadName};
 use serde_json::{Value, from_value, json};
 
@@ -45,8 +44,7 @@ impl Target for JobQueue {
         let (mut kind, mut config) = Self::new(DataShape::PLAIN, rng);
         kind.policy = Arc::new(from_value(policy).context("target.spec")?);
         kind.latest_policy = kind.policy.clone();
-        (kind.schedulers, kind.load, kind.upgrade_at) = (schedulers, Load::Mixed, 0);
-        kind.level = FORMAT;
+        (kind.schedulers, kind.load) = (schedulers, Load::Mixed);
         kind.max_part_bytes = None;
         kind.files = None;
         kind.draws_raft_limits = false;
@@ -54,7 +52,7 @@ impl Target for JobQueue {
             .group
             .as_mut()
             .expect("the schedulers have a Raft group");
-        (group.members, group.feature_level, group.upgrade_at) = (schedulers, FORMAT, 0);
+        group.members = schedulers;
         group.max_snapshot_write = 0;
         Ok(Setup {
             kind,

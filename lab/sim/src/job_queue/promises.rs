@@ -14,10 +14,9 @@ impl World {
         let mut epochs = self.kind.epochs.iter();
         let current = epochs.find(|(_, epoch)| **epoch == version.epoch);
         let process = current.and_then(|(at, _)| self.nodes[*at].process.as_ref());
-        let Some((state, committed)) = process.and_then(Process::leader) else {
+        let Some((state, _)) = process.and_then(Process::leader) else {
             return;
         };
-        self.kind.oracle.is_level_4 |= committed == Some(version) && state.level() >= 4;
         for at in self.kind.schedulers..self.nodes.len() {
             let Some(Process::Worker(worker)) = &self.nodes[at].process else {
                 continue;

@@ -13,7 +13,6 @@ use super::committed::submission_id;
 use super::state::{Process, RemovalStep as Step, World};
 
 const TENANT: &str = "b";
-const ARCHIVE: &str = "b.removed-1";
 const MAX_FINISHED_JOBS: usize = 2;
 
 impl World {
@@ -55,8 +54,7 @@ impl World {
                 Step::Restore
             }
             Step::Restore => {
-                self.counters
-                    .add_if("removed tenants archived", self.kind.level >= 2);
+                self.counters.add("removed tenants archived");
                 self.kind.oracle.pruned = Some(Default::default());
                 policy.max_finished_jobs = MAX_FINISHED_JOBS;
                 self.publish_policy(policy);
@@ -99,13 +97,7 @@ impl World {
                     && (self.kind.schedulers..self.nodes.len()).all(|at| self.lacks_lease(at))
             }
             Step::Restore => {
-                // At level 1, a tenant of the same name inherits the jobs.
-                let wrong_owner = if self.kind.level >= 2 {
-                    TENANT
-                } else {
-                    ARCHIVE
-                };
-                jobs.all(|job| job.state.is_finished() && job.tenant != wrong_owner)
+                jobs.all(|job| job.state.is_finished() && job.tenant != TENANT)
                     && !(0..self.nodes.len()).any(|at| self.lacks_lease(at))
             }
             Step::Prune => jobs.all(|job| self.history(&job.tenant).len() <= MAX_FINISHED_JOBS),

@@ -61,9 +61,6 @@ pub struct JobQueue {
     pub(super) delays_next_write: bool,
     /// Agents often miss the response to a failed attempt's report, and repeat it during the retry.
     pub(super) drops_exit_responses: bool,
-    /// The final feature level. Until `upgrade_at`, the group is one level lower.
-    pub(super) level: u32,
-    pub(super) upgrade_at: Time,
     /// By scheduler: its controller's clock, and the epoch of its latest takeover.
     pub(super) clocks: BTreeMap<usize, LeaderClock>,
     pub(super) epochs: BTreeMap<usize, u64>,
@@ -96,7 +93,7 @@ pub(super) struct CronClient {
     pub reported: BTreeSet<u64>,
     /// The results that the leader has not been sent yet.
     pub results: Vec<DeliveryResult>,
-    /// As of the previous commit, if that was at feature level 4.
+    /// As of the previous commit.
     pub progress: Option<CronProgress>,
 }
 

@@ -24,7 +24,6 @@ impl World {
             session: self.rng.u128(..).to_le_bytes().to_vec().into(),
             capacity: self.kind.policy.worker_pools[0].capacity.to_string(),
             address: "127.0.0.1".into(),
-            feature_level: if self.kind.level >= 2 { 2 } else { 0 },
             ..SyncRequest::default()
         });
         Worker {

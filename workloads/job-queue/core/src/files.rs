@@ -146,7 +146,6 @@ pub(crate) struct BlobRow {
     pub generation: u64,
     /// Until this time, it is kept even without a reference.
     pub pinned_until: u64,
-    /// It needs feature level 4.
     #[serde(default, skip_serializing_if = "is_default")]
     pub archived: ArchivedReferences,
 }

@@ -157,7 +157,7 @@ pub(crate) struct PastAttempt {
     pub attempt: u32,
     /// The node of the first rank.
     pub node: String,
-    /// The node of a later rank that failed first. It needs feature level 2.
+    /// The node of a later rank that failed first.
     #[serde(default, skip_serializing_if = "is_default")]
     pub failed_node: Option<String>,
     pub started_at: Millis,
@@ -232,7 +232,6 @@ pub struct Job {
     pub(crate) output: String,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) checkpoint: Option<String>,
-    // The next three fields need feature level 2.
     /// The rank whose failure stops the running attempt.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) failed_rank: u32,
@@ -240,7 +239,6 @@ pub struct Job {
     pub(crate) files: Vec<AttemptFiles>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) pod_state: Option<Box<PodState>>,
-    // The remaining fields need feature level 4.
     /// When its wait for `after` ended. The deadline counts from there, and not from the submission.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) deadline_from: Option<Millis>,

@@ -16,8 +16,10 @@ use crate::proto::{Batch, Command, Part, Version};
 
 /// The version of the stored rows, which is also the feature level of this build.
 pub const FORMAT: u32 = 4;
-/// The level of all commands. The leader decides by the group's level which rows they carry.
-pub(crate) const COMMAND_LEVEL: u32 = 1;
+/// The lowest feature level at which a leader takes over and writes. It reads the rows of every level.
+pub const MIN_FEATURE_LEVEL: u32 = 4;
+/// The level that applying a command needs. The machine does not look into the rows that it carries.
+const COMMAND_LEVEL: u32 = 1;
 const VERSION_KEY: &[u8] = b"version";
 pub(crate) const MAX_PART_BYTES: usize = 1 << 20;
 
@@ -27,7 +29,7 @@ pub(crate) const MAX_PART_BYTES: usize = 1 << 20;
 pub(crate) struct Counters {
     pub last_id: u64,
     pub revision: u64,
-    /// A time at which all running attempts still held their leases. It needs feature level 2.
+    /// A time at which all running attempts still held their leases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub renewed_at: Option<u64>,
 }
@@ -155,6 +157,10 @@ impl StateMachine for JobMachine {
 
     fn required_level(&self, command: &Bytes) -> Result<u32, StateError> {
         decode_command(command.clone()).map(|_| COMMAND_LEVEL)
+    }
+
+    fn min_level(&self) -> u32 {
+        MIN_FEATURE_LEVEL
     }
 
     /// Every reply waits for a batch, so the leader refuses new work before it becomes part of one.

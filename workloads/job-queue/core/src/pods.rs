@@ -136,8 +136,6 @@ pub struct PodPlan {
     pub waits: BTreeMap<String, Wait>,
     /// The jobs of the batch/v1 Jobs that a user has suspended, by UID.
     pub held: BTreeMap<String, JobId>,
-    /// Whether the feature level allows gated Pods and batch/v1 Jobs.
-    pub may_delegate: bool,
 }
 
 /// A batch/v1 Job that was admitted.

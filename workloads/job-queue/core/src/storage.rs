@@ -3,9 +3,9 @@
 //! | Key | Value | Read |
 //! |---|---|---|
 //! | `row/TYPE/ID` | a job, workflow, cron job, worker or tenant, as JSON | by a new leader |
-//! | `archive/...` | older finished jobs and workflows with their indexes, from feature level 4 | on request |
+//! | `archive/...` | older finished jobs and workflows with their indexes | on request |
 //! | `log/JOB/END` | the chunk of a job's log that ends at this offset | on request |
-//! | `log/JOB/END/index` | that chunk's attempt, rank and streams, from feature level 2 | on request |
+//! | `log/JOB/END/index` | that chunk's attempt, rank and streams | on request |
 //! | `usage/TENANT/N`, `audit/TENANT/N` | one record, as JSON | on request |
 
 use std::collections::VecDeque;
@@ -145,7 +145,7 @@ pub(crate) fn scan(
 /// Consecutive bytes that one process wrote to one stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogFrame {
-    /// 0 if the bytes were stored at feature level 1. They are then merged output of any rank.
+    /// 0 if a release before 0.4.0 stored the bytes. They are then merged output of any rank.
     pub attempt: u32,
     /// The rank within the attempt.
     pub rank: u32,

@@ -191,7 +191,7 @@ pub(crate) async fn hold_back(
             continue;
         }
         let (_, note) = waiting_reason(group, plan);
-        if !is_suspended(job) && plan.may_delegate {
+        if !is_suspended(job) {
             result = result.and(suspend(client, job, &note).await);
         } else if reports < MAX_REPORTS_PER_PASS && events.is_new(&**job, &note) {
             reports += 1;

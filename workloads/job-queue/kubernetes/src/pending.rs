@@ -32,12 +32,6 @@ pub(crate) fn waiting_reason(
     let reason = match plan.waits.get(&group.pods[0].uid) {
         Some(Wait::Capacity) => "Unschedulable",
         Some(Wait::Quota) => "WaitingForQuota",
-        None if group.pods[0].requirements.is_delegated && !plan.may_delegate => {
-            return (
-                "NotQueued",
-                "it waits until the JobQueue's upgrade is complete".into(),
-            );
-        }
         None => {
             return (
                 "NotQueued",

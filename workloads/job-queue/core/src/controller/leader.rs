@@ -10,7 +10,7 @@ use super::group_commit::GroupCommit;
 use super::messages::{Call, Output, Reply};
 use super::sessions::{Replies, Sessions};
 use crate::error::Error;
-use crate::machine::{COMMAND_LEVEL, parts};
+use crate::machine::{MIN_FEATURE_LEVEL, parts};
 use crate::planted::planted;
 use crate::pods::NODE_PREFIX;
 use crate::proto::Version;
@@ -188,7 +188,7 @@ impl<R> Leader<R> {
                     .front()
                     .map_or(Effect::Read { id }, |part| Effect::Propose {
                         id,
-                        level: COMMAND_LEVEL,
+                        level: MIN_FEATURE_LEVEL,
                         command: part.clone(),
                     }),
             );

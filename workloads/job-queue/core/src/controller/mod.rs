@@ -18,7 +18,7 @@ use quorate_multi_raft_core::metadata::{Controller, Effect, Input, Outcome};
 use quorate_wire::job_queue::Policy;
 
 use crate::error::Error;
-use crate::machine::{COMMAND_LEVEL, JobMachine, MAX_PART_BYTES, take_over};
+use crate::machine::{JobMachine, MAX_PART_BYTES, MIN_FEATURE_LEVEL, take_over};
 use crate::proto::Version;
 use crate::scheduler::Millis;
 use crate::state::State;
@@ -54,8 +54,6 @@ pub struct JobController<R> {
     rng: Rng,
     /// Readings of the wall clock and the monotonic clock at one moment.
     clocks: (Millis, Duration),
-    /// The group's feature level.
-    level: u32,
     token_key: [u8; 32],
     max_unfinished_bytes: Option<usize>,
     max_part_bytes: usize,
@@ -83,7 +81,6 @@ impl<R> JobController<R> {
             max_recent_bytes,
             rng: Rng::with_seed(seed),
             clocks: (wall_clock, now),
-            level: COMMAND_LEVEL,
             token_key: [0; 32],
             max_unfinished_bytes: None,
             max_part_bytes: MAX_PART_BYTES,
@@ -188,6 +185,7 @@ impl<R> JobController<R> {
         if !Arc::ptr_eq(state.policy(), &self.policy) {
             state.set_policy(self.policy.clone());
         }
+        state.ensure_token_key(&self.token_key);
         let leader = Leader::new(*state, version, self.max_part_bytes, now);
         self.role = Role::Leader(leader.into());
         self.tick_at = now;
@@ -253,7 +251,7 @@ impl<R> JobController<R> {
                 self.role = Role::TakingOver;
                 out.push(Effect::Propose {
                     id: TAKEOVER_ID,
-                    level: COMMAND_LEVEL,
+                    level: MIN_FEATURE_LEVEL,
                     command: take_over(),
                 });
             }
@@ -288,14 +286,7 @@ impl<R> Controller for JobController<R> {
             } => self.on_result(id, Version::decode(version).ok(), now, out),
             Input::Proposed { id, .. } => self.on_result(id, None, now, out),
             Input::Event(event) => self.on_event(event, now, out),
-            Input::Level(level) => self.level = level,
-            Input::Tick | Input::Members(_) | Input::State(_) => {}
-        }
-        if let Role::Leader(leader) = &mut self.role {
-            if self.level > leader.state.level() {
-                leader.state.set_level(self.level);
-            }
-            leader.state.ensure_token_key(&self.token_key);
+            Input::Tick | Input::Level(_) | Input::Members(_) | Input::State(_) => {}
         }
         // Checked on every input, so that a stream of calls cannot delay the timers.
         if self.tick_at <= now {

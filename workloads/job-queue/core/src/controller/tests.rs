@@ -98,6 +98,8 @@ impl Host {
     fn leading() -> Self {
         let mut host = Self::loading();
         host.finish_load();
+        // The first batch stores the token key and the tenants' settings.
+        host.commit();
         host
     }
 
@@ -133,7 +135,7 @@ impl Host {
     fn commit(&mut self) -> Vec<(u32, Result<Reply>)> {
         while let Some(request) = self.requests.pop() {
             if let Effect::Propose { id, level, .. } = request {
-                assert_eq!(level, 1);
+                assert_eq!(level, MIN_FEATURE_LEVEL);
                 self.version.sequence += u64::from(id == EPOCH);
                 let outcome = Outcome::Applied(self.version.encode_to_vec().into());
                 self.step(Input::Proposed { id, outcome });
@@ -347,16 +349,6 @@ fn a_delayed_reading_does_not_turn_the_clock_back_but_a_correction_does() {
 }
 
 #[test]
-fn a_leader_follows_the_feature_level() {
-    let mut host = Host::leading();
-    for level in [1, 2] {
-        host.step(Input::Level(level));
-        let (_, reply) = host.call(0, api(Request::GetChargeback(None))).remove(0);
-        assert_eq!(reply.is_ok(), level == 2);
-    }
-}
-
-#[test]
 fn concurrent_callers_share_a_commit_and_wait_at_most_4_ms_for_it() {
     let mut host = Host::leading();
     for from in 0..4 {
@@ -364,7 +356,7 @@ fn concurrent_callers_share_a_commit_and_wait_at_most_4_ms_for_it() {
     }
     assert_eq!(host.commit().len(), 1);
     assert_eq!(host.call(0, submission()).len(), 4);
-    assert_eq!(host.version.sequence, 2);
+    assert_eq!(host.version.sequence, 3);
     assert!(host.call(0, submission()).is_empty());
     assert_eq!(host.controller.deadline(), Duration::from_millis(4));
     host.tick(4);
@@ -413,18 +405,13 @@ fn leases_are_renewed_for_as_long_as_the_load_takes() {
 }
 
 #[test]
-fn a_takeover_renews_no_lease_that_is_unknown_or_would_drop_a_checkpoint() {
-    for (session, accepts_renewal_only, checkpoint, is_renewed) in [
-        (2, true, None, false),
-        (1, false, Some("step 4"), false),
-        (1, true, Some("step 4"), true),
-    ] {
+fn a_takeover_renews_only_the_lease_of_a_known_session() {
+    for (session, is_renewed) in [(2, false), (1, true)] {
         let mut host = Host::loading_from(&store_with_worker());
-        let Call::Agent(mut request) = poll(1, running_process(checkpoint)) else {
+        let Call::Agent(mut request) = poll(1, running_process(Some("step 4"))) else {
             unreachable!()
         };
         request.session = vec![session; 16].into();
-        request.accepts_renewal_only = accepts_renewal_only;
         host.event(Event::Call(1, Call::Agent(request)));
         host.tick(100);
         assert_eq!(host.commit()[0].1.is_ok(), is_renewed);
@@ -478,7 +465,6 @@ fn calls_are_committed_between_two_steps_of_archiving() {
         );
     }
     let mut host = Host::loading_from(&store);
-    host.step(Input::Level(4));
     host.finish_load();
     let in_memory = |host: &Host| host.controller.state().unwrap().0.rows().jobs.len();
     assert_eq!(in_memory(&host), 1500);

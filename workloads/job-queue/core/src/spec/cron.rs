@@ -129,20 +129,6 @@ impl CronSpec {
         Ok(parameters)
     }
 
-    /// A field in use that needs feature level 2.
-    pub(crate) fn level_2_field(&self) -> Option<&'static str> {
-        [
-            // A leader of the previous release would end a schedule such as `0/15 * * * *`.
-            ("schedule", self.schedule.parse::<croner::Cron>().is_err()),
-            ("timeZone", self.time_zone.is_some()),
-            ("paused", self.paused == Some(true)),
-            ("timeParameters", !self.time_parameters.is_empty()),
-            ("workflow", self.workflow.is_some()),
-        ]
-        .into_iter()
-        .find_map(|(field, is_used)| is_used.then_some(field))
-    }
-
     /// The digests of the archives that its runs need.
     pub(crate) fn input_archives(&self) -> Vec<&str> {
         let jobs = self.workflow.iter().flat_map(|workflow| {

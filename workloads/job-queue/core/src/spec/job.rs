@@ -331,22 +331,6 @@ impl JobSpec {
         Ok(())
     }
 
-    /// A field that is set and needs feature level 2.
-    pub(crate) fn level_2_field(&self) -> Option<&'static str> {
-        let fields = [
-            ("workingDir", self.working_dir.is_some()),
-            ("inputArchive", self.input_archive.is_some()),
-            ("outputs", self.outputs.is_some()),
-            ("secretEnv", !self.secret_env.is_empty()),
-            ("secrets", !self.secrets.is_empty()),
-            ("volumes", !self.volumes.is_empty()),
-            ("webhooks", !self.webhooks.is_empty()),
-        ];
-        fields
-            .into_iter()
-            .find_map(|(field, is_set)| is_set.then_some(field))
-    }
-
     /// The length of its JSON.
     pub(crate) fn size(&self) -> usize {
         serde_json::to_vec(self).map_or(0, |json| json.len())

@@ -109,33 +109,6 @@ pub(crate) fn check_parameters(field: &str, parameters: &Parameters) -> Result<(
 }
 
 impl WorkflowSpec {
-    /// A field in use that needs feature level 2.
-    pub(crate) fn level_2_field(&self) -> Option<&'static str> {
-        let any_task = |test: fn(&TaskSpec) -> bool| self.tasks.iter().any(test);
-        [
-            ("parameters", !self.parameters.is_empty()),
-            ("defaults", !self.defaults.is_empty()),
-            ("webhooks", !self.webhooks.is_empty()),
-            ("parallelism", self.parallelism.is_some()),
-            ("parallelism", any_task(|it| it.parallelism.is_some())),
-            (
-                "toleratedFailures",
-                any_task(|it| it.tolerated_failures > 0),
-            ),
-            ("allowFailure", any_task(|it| it.allow_failure)),
-        ]
-        .into_iter()
-        .find_map(|(field, is_used)| is_used.then_some(field))
-    }
-
-    /// A task field in use that needs feature level 3.
-    pub(crate) fn level_3_field(&self) -> Option<&'static str> {
-        self.tasks.iter().find_map(|task| {
-            let follows = task.follows.as_ref().map(|_| "follows");
-            follows.or(task.fail_fast.then_some("failFast"))
-        })
-    }
-
     /// The bytes of the parameters and defaults, which count against the tenant's limit.
     pub(crate) fn settings_size(&self) -> usize {
         let parameters = self

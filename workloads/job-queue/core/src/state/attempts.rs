@@ -154,11 +154,11 @@ impl State {
         {
             exit.error = message;
         }
-        let (now, is_level_2) = (self.now, self.is_level_2());
+        let now = self.now;
         let max_losses = self.policy.max_lost_attempts;
         // One update for all of it, because each update rebuilds the job's index entries.
         let ended = self.update(id.job, |job| {
-            record_exit(job, id.rank, outcome, exit, is_level_2);
+            record_exit(job, id.rank, outcome, exit);
             if job.live_ranks().next().is_some() && !planted!(GangEndsWithFirstRank) {
                 return None;
             }
@@ -196,7 +196,7 @@ fn rank_outcome(exit: &mut Exit, max_output_bytes: usize) -> Outcome {
     outcome
 }
 
-fn record_exit(job: &mut Job, rank: u32, outcome: Outcome, exit: Exit, is_level_2: bool) {
+fn record_exit(job: &mut Job, rank: u32, outcome: Outcome, exit: Exit) {
     // The owner of external Pods decides what the failure of one means for the others.
     let stops_others =
         outcome != Outcome::Succeeded && !job.is_external() && replaces_stop(job, outcome);
@@ -211,7 +211,7 @@ fn record_exit(job: &mut Job, rank: u32, outcome: Outcome, exit: Exit, is_level_
     }
     if stops_others {
         set_stop(job, outcome, &exit.error);
-        job.failed_rank = if is_level_2 { rank } else { 0 };
+        job.failed_rank = rank;
     }
 }
 

@@ -27,7 +27,6 @@ impl State {
         key: Option<String>,
     ) -> Result<Value> {
         let mut cron = self.cron(tenant, name)?.clone();
-        self.require_level(3, "backfill")?;
         let parallelism = backfill.parallelism.unwrap_or(1);
         check_settings(&cron.spec, backfill, parallelism)?;
         let mut size = Size::default();
@@ -76,9 +75,6 @@ impl State {
     }
 
     fn mark_backfill_run(&mut self, id: u64, cron: &str) {
-        if !self.is_level_4() {
-            return;
-        }
         let backfill_of = Some(cron.to_owned());
         match self.rows.workflows.get(&id).cloned() {
             Some(workflow) => self.set_workflow(
@@ -94,7 +90,6 @@ impl State {
 
     /// The unfinished runs of a cron job's backfills, oldest first. They outlast the cron job.
     pub(super) fn unfinished_backfill_runs(&self, tenant: &str, name: &str) -> Result<Vec<u64>> {
-        self.require_level(4, "backfill")?;
         let is_run =
             |owner: &str, cron: &Option<String>| owner == tenant && cron.as_deref() == Some(name);
         let jobs =
@@ -114,7 +109,7 @@ impl State {
             && self.is_unmarked_and_unfinished(last)
         {
             return Err(Error::Conflict(format!(
-                "the backfill of {name} was submitted before feature level 4, so its runs are not \
+                "the backfill of {name} was submitted before the upgrade to release 0.6.0 or later, so its runs are not \
                  marked; cancel them by their IDs, of which {last} is the last"
             )));
         }

@@ -35,13 +35,11 @@ impl State {
             "resourceSeconds": resource_seconds(&used),
         });
         self.append_record(Journal::Usage, &tenant, record);
-        if self.is_level_2() {
-            for (month, duration) in by_month(attempt.started_at..attempt.finished_at) {
-                let key = format!("{tenant}/{month}/{queue}");
-                self.changed_rows.insert(RowKey::Charges(key.clone()));
-                let charges = self.rows.charges.entry(key).or_default();
-                charges.add(&total, duration, &self.policy);
-            }
+        for (month, duration) in by_month(attempt.started_at..attempt.finished_at) {
+            let key = format!("{tenant}/{month}/{queue}");
+            self.changed_rows.insert(RowKey::Charges(key.clone()));
+            let charges = self.rows.charges.entry(key).or_default();
+            charges.add(&total, duration, &self.policy);
         }
         let usage = self.tenant_row(&tenant).queues.entry(queue).or_default();
         usage.attempts += 1;
@@ -59,7 +57,6 @@ impl State {
 
     /// The charges of one month, or of all.
     pub(super) fn chargeback(&self, caller: &Caller, month: Option<&str>) -> Result<Value> {
-        self.require_level_2("chargeback")?;
         let is_month =
             |it: &str| it.len() == 7 && format!("{it}-01").parse::<jiff::civil::Date>().is_ok();
         require(

@@ -28,7 +28,6 @@ impl State {
                 "{verb} needs the administrator's token"
             )));
         }
-        self.require_level_2(&verb.to_string())?;
         require(
             !name.starts_with(NODE_PREFIX),
             "name",

@@ -1,6 +1,6 @@
 //! Cron jobs. A run and the next run's time are committed together, so no time is used twice.
-//! Missed times make one run, for the latest of them. From feature level 4, every scheduled time
-//! that has passed has a run or is in the cron job's skipped times, which a pause joins at its end.
+//! Missed times make one run, for the latest of them. Every scheduled time that has passed has a
+//! run or is in the cron job's skipped times, which a pause joins at its end.
 
 use serde_json::Value;
 
@@ -60,17 +60,10 @@ impl State {
         if let Some(job) = spec.job.as_mut().filter(|job| job.name.is_empty()) {
             job.name = name.into();
         }
-        let (next_at, level_2_field) = guard("schedule", || {
-            let next_at = spec.parse_schedule()?.next_after(self.now);
-            Ok((next_at, spec.level_2_field()))
+        let next_at = guard("schedule", || {
+            Ok(spec.parse_schedule()?.next_after(self.now))
         })?;
         require(next_at.is_some(), "schedule", "matches no future time")?;
-        if let Some(field) = level_2_field {
-            self.require_level_2(field)?;
-        }
-        if spec.time_offset.is_some() {
-            self.require_level(3, "timeOffset")?;
-        }
         let old = self.cron(tenant, name).ok();
         let paused = spec.paused.or(old.and_then(|old| old.spec.paused));
         spec.paused = paused.filter(|is_paused| *is_paused);
@@ -145,9 +138,6 @@ impl State {
     /// Pauses or resumes a schedule. The times during a pause are not made up.
     pub(super) fn pause_cron(&mut self, tenant: &str, name: &str, is_paused: bool) -> Result<Cron> {
         let old = self.cron(tenant, name)?;
-        if is_paused {
-            self.require_level_2("paused")?;
-        }
         let mut cron = old.clone();
         cron.spec.paused = is_paused.then_some(true);
         self.continue_schedule(Some(old), &mut cron)?;
@@ -169,7 +159,7 @@ impl State {
             // This leader's clock may be behind that of the one which started the last run.
             if has_same_times && (!is_resumed || self.now < due_at) {
                 next_at = Some(due_at);
-            } else if self.is_level_4() {
+            } else {
                 let reason = if was_paused {
                     "the cron job was paused"
                 } else {
@@ -184,7 +174,7 @@ impl State {
             cron.skipped = old.map(|old| old.skipped.clone()).unwrap_or_default();
         }
         cron.next_at = next_at.filter(|_| !is_paused);
-        cron.paused_from = next_at.filter(|_| is_paused && self.is_level_4());
+        cron.paused_from = next_at.filter(|_| is_paused);
         Ok(())
     }
 
@@ -246,13 +236,11 @@ impl State {
                 .prepare_run(cron, at, Parameters::new())
                 .and_then(|run| self.start_run(cron, run, None)),
         };
-        if self.is_level_4() {
-            let missed = due_at..=at.saturating_sub(1);
-            let reason = "no scheduler was active";
-            cron.skipped.add(&schedule, missed, reason, max_counted);
-            if let Err(error) = &result {
-                cron.skipped.add(&schedule, at..=at, &error.to_string(), 1);
-            }
+        let missed = due_at..=at.saturating_sub(1);
+        let reason = "no scheduler was active";
+        cron.skipped.add(&schedule, missed, reason, max_counted);
+        if let Err(error) = &result {
+            cron.skipped.add(&schedule, at..=at, &error.to_string(), 1);
         }
         result
     }
@@ -339,7 +327,7 @@ impl State {
         run.after_mut().extend(after);
         let is_job = matches!(run, Run::Job(_));
         let id = self.submit_run(cron, run, idempotency)?;
-        if is_delayed && self.is_level_4() {
+        if is_delayed {
             cron.last_delayed = Some(id);
         }
         cron.last_job = is_job.then_some(id);

@@ -28,13 +28,13 @@ const SMALL_INPUT_BYTES: u64 = 1 << 20;
 impl State {
     /// Stores these random bytes as the key of attempt tokens, unless there is one.
     pub fn ensure_token_key(&mut self, random: &[u8; 32]) {
-        if self.rows.token_key.is_none() && self.is_level_2() {
+        if self.rows.token_key.is_none() {
             self.rows.token_key = Some(TokenKey(*random));
             self.changed_rows.insert(RowKey::TokenKey);
         }
     }
 
-    /// The token of a rank of the running attempt. `None` at feature level 1.
+    /// The token of a rank of the running attempt. `None` without a lease or a key.
     pub(super) fn attempt_token(&self, job: &Job, rank: u32) -> Option<String> {
         let id = ProcessId {
             job: job.id,
@@ -146,7 +146,6 @@ impl State {
     }
 
     fn check_upload(&self, upload: &Upload) -> Result<(String, UploadClass)> {
-        self.require_level_2("inputArchive")?;
         require(
             is_sha256(&upload.blob.sha256),
             "sha256",

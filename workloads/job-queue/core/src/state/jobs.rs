@@ -71,9 +71,6 @@ impl State {
             .policy
             .tenant(tenant)
             .ok_or_else(|| Error::Conflict(format!("tenant {tenant} is not in spec.tenants")))?;
-        if let Some(field) = spec.level_2_field() {
-            self.require_level_2(field)?;
-        }
         guard("job", || spec.complete(&self.policy, config))?;
         self.check_webhooks(tenant, &spec.webhooks)?;
         self.check_input_archive(tenant, &spec)?;
@@ -135,10 +132,6 @@ impl State {
     pub(super) fn change_job(&mut self, id: JobId, verb: Verb) -> Result<()> {
         let job = self.existing_job(id)?;
         let conflict = |why: &str| Err(Error::Conflict(format!("cannot {verb} job {id}: {why}")));
-        if job.is_batch_job() && verb == Verb::Suspend {
-            // A scheduler of release 4 would refuse to resume it.
-            self.require_level(3, "suspend")?;
-        }
         match verb {
             Verb::Cancel | Verb::Rerun if job.is_batch_job() => {
                 return conflict(

@@ -33,17 +33,15 @@ impl State {
         chunk.extend(new);
         let end = self.job(id.job).log.end + chunk.len() as u64;
         self.writes.push(put(log_key(id.job, end), chunk));
-        if self.is_level_2() {
-            let mut spans = spans_of(report);
-            skip_bytes(&mut spans, received.saturating_sub(offset));
-            let index = LogIndex {
-                attempt: id.attempt,
-                rank: id.rank,
-                spans: spans.into(),
-            };
-            self.writes
-                .push(put(log_index_key(id.job, end), index.encode_to_vec()));
-        }
+        let mut spans = spans_of(report);
+        skip_bytes(&mut spans, received.saturating_sub(offset));
+        let index = LogIndex {
+            attempt: id.attempt,
+            rank: id.rank,
+            spans: spans.into(),
+        };
+        self.writes
+            .push(put(log_index_key(id.job, end), index.encode_to_vec()));
         self.update_log(id.job, |job| {
             job.log.end = end;
             if let Some(lease) = &mut job.lease {

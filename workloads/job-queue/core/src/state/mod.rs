@@ -6,8 +6,7 @@
 //!   has the same indexes.
 //! - A job has at most one lease. Its resources are released, and its usage is recorded, in the batch that ends the lease.
 //! - A request is validated completely before it changes anything.
-//! - Below feature level 2, no row or field is written that release 3 cannot read.
-//!   Likewise for level 3 and release 4, and for level 4 and release 5.
+//! - The previous release can read every row. It refuses unknown rows and fields, so those need a new feature level.
 
 mod archive;
 mod attempts;
@@ -53,7 +52,6 @@ use std::sync::Arc;
 
 use quorate_wire::job_queue::{Policy, WorkerRollout};
 
-use crate::error::{Error, Result};
 use crate::files::FileIndex;
 use crate::job::{Job, Outcome, WorkflowId};
 use crate::proto::Write;
@@ -75,8 +73,6 @@ pub struct State {
     policy: Arc<Policy>,
     /// The wall clock.
     now: Millis,
-    /// The group's feature level.
-    level: u32,
     rows: Rows,
     /// The changes since the last batch.
     changed_rows: BTreeSet<RowKey>,
@@ -135,8 +131,6 @@ impl State {
     /// Builds the indexes.
     pub fn new(rows: Rows, policy: Arc<Policy>, now: Millis) -> Self {
         let mut state = Self {
-            // The rows may be loaded before the controller has learned the level.
-            level: if rows.token_key.is_some() { 2 } else { 1 },
             rows,
             policy,
             now,
@@ -148,44 +142,8 @@ impl State {
         state
     }
 
-    /// Sets the group's feature level.
-    pub fn set_level(&mut self, level: u32) {
-        self.level = level;
-        self.reconcile_tenants(None);
-    }
-
     pub(crate) fn policy(&self) -> &Arc<Policy> {
         &self.policy
-    }
-
-    /// The feature level for which it writes its rows.
-    pub fn level(&self) -> u32 {
-        self.level
-    }
-
-    pub(crate) fn is_level_2(&self) -> bool {
-        self.level >= 2
-    }
-
-    fn is_level_4(&self) -> bool {
-        self.level >= 4
-    }
-
-    /// Refuses a feature while a rollback to release 3 is possible.
-    pub(crate) fn require_level_2(&self, field: &str) -> Result<()> {
-        self.require_level(2, field)
-    }
-
-    fn require_level(&self, level: u32, field: &str) -> Result<()> {
-        if self.level >= level {
-            return Ok(());
-        }
-        Err(Error::invalid(
-            field,
-            format!(
-                "needs feature level {level}; wait until all schedulers and workers are upgraded"
-            ),
-        ))
     }
 
     /// Sets the wall clock.

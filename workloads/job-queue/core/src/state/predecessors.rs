@@ -74,7 +74,6 @@ impl State {
             format_args!("may have at most {MAX_DEPENDENCIES} entries"),
         )?;
         for &Predecessor { id, .. } in after {
-            self.require_level(3, "after")?;
             let earlier = self.submitted_or_archived(id);
             require(
                 earlier.as_ref().is_some_and(|it| it.tenant == tenant),
@@ -174,12 +173,7 @@ impl State {
         if planted!(MovesSubmissionTime) {
             self.update(id, |job| job.submitted_at = now);
         }
-        if self.is_level_4() {
-            self.update(id, |job| job.deadline_from = Some(now));
-        } else {
-            // A leader of release 5 counts the deadline from the submission time.
-            self.update(id, |job| job.submitted_at = now);
-        }
+        self.update(id, |job| job.deadline_from = Some(now));
     }
 
     /// Starts or ends an unfinished job or workflow, if its predecessors have decided that.

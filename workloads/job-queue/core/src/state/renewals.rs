@@ -61,8 +61,7 @@ impl State {
             .keys()
             .filter_map(|node| self.renewals.get(renewal_key(node)));
         let interval = MAX_STORE_INTERVAL.min(self.policy.lease_seconds * 1000 / 4);
-        if self.is_level_2()
-            && let Some(oldest) = renewals.map(|renewal| renewal.at).min()
+        if let Some(oldest) = renewals.map(|renewal| renewal.at).min()
             && self
                 .rows
                 .counters
@@ -74,7 +73,7 @@ impl State {
         }
     }
 
-    /// Feature level 1 stores no renewal, so the latest start or end of an attempt stands for it.
+    /// Where no renewal is stored, the latest start or end of an attempt stands for one.
     pub(super) fn load_renewals(&mut self) {
         let events = self.rows.jobs.values().flat_map(|job| {
             let started_at = job.lease.as_ref().map(|lease| lease.started_at);

@@ -1,7 +1,7 @@
 //! The leader's side of a worker rollout. The operator repeats its request to each new leader.
 //!
-//! An interrupted attempt has the rollout's ID in its message. A field would need feature level 2,
-//! which the upgrade from release 3 reaches only after its rollout.
+//! An interrupted attempt has the rollout's ID in its message. That text is therefore a stored
+//! format, which must not change.
 
 use quorate_wire::job_queue::WorkerRollout;
 

@@ -31,14 +31,13 @@ pub struct Rows {
     pub(super) crons: BTreeMap<String, Cron>,
     pub(super) workers: BTreeMap<String, Worker>,
     pub(super) tenants: BTreeMap<String, TenantRow>,
-    // The remaining rows need feature level 2.
     pub(super) cordons: BTreeMap<String, Cordon>,
     pub(super) tenant_settings: BTreeMap<String, TenantSettings>,
     pub(super) charges: BTreeMap<String, Charges>,
     pub(super) deliveries: BTreeMap<String, Delivery>,
     pub(super) blobs: BTreeMap<String, BlobRow>,
     pub(super) token_key: Option<TokenKey>,
-    /// By tenant. It needs feature level 4.
+    /// By tenant.
     pub(super) archives: BTreeMap<String, ArchiveRow>,
 }
 

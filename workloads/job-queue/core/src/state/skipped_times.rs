@@ -1,6 +1,6 @@
 //! The record of a cron job's scheduled times that got no run.
 //!
-//! It lists the latest gaps, and counts the times of all of them. It needs feature level 4.
+//! It lists the latest gaps, and counts the times of all of them.
 
 use std::ops::RangeInclusive;
 

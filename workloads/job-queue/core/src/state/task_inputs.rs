@@ -68,7 +68,7 @@ impl State {
         let index = &self.graphs[&task.workflow].tasks[&job.spec.name];
         let tenant = &self.tenants[&job.tenant];
         let has_room = tenant.size.bytes - tenant.history_size.bytes <= MAX_TENANT_BYTES;
-        if index.lists_items && has_room && self.is_level_2() {
+        if index.lists_items && has_room {
             MAX_OUTPUT_BYTES.max(MAX_LIST_BYTES / index.jobs.len())
         } else {
             MAX_OUTPUT_BYTES
@@ -121,10 +121,6 @@ impl State {
             return Ok(());
         };
         let cause = format!("the outputs of its dependencies exceed {MAX_INPUT_BYTES} bytes");
-        if !self.is_level_2() {
-            // Workers of the previous release fetch no files.
-            return Err(cause);
-        }
         if !names_input(job, task) {
             return Ok(());
         }

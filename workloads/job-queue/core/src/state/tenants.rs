@@ -24,9 +24,6 @@ const ACTOR: &str = "spec";
 impl State {
     /// Compares the policy with the stored settings. `previous` is the policy that it replaced.
     pub(super) fn reconcile_tenants(&mut self, previous: Option<&Policy>) {
-        if !self.is_level_2() {
-            return;
-        }
         self.reconcile_tenants_at = self.now + RECONCILE_INTERVAL;
         let policy = self.policy.clone();
         let stored = self

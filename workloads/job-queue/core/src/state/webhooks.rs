@@ -31,7 +31,6 @@ impl State {
             format_args!("may have at most {MAX_WEBHOOKS} entries"),
         )?;
         for WebhookSpec { name, .. } in webhooks {
-            self.require_level_2("webhooks")?;
             let listed = self.listed_webhooks(tenant);
             require(
                 listed.contains(&name),

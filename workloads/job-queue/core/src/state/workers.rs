@@ -26,15 +26,7 @@ impl Rows {
     /// The response that extends a registered agent's lease and changes nothing else.
     pub(crate) fn renewal(&self, request: &SyncRequest, policy: &Policy) -> Option<SyncResponse> {
         let worker = self.workers.get(&worker_name(request))?;
-        // An older agent takes any response to mean that its checkpoint tokens are stored, and an
-        // empty one to mean that its drain is complete.
-        let mut reports = request.reports.iter();
-        let would_mislead = !request.accepts_renewal_only
-            && (request.reports.is_empty() || reports.any(|it| it.checkpoint.is_some()));
-        if would_mislead
-            || worker.session != digest(&request.session)
-            || policy.pool(&request.pool).is_none()
-        {
+        if worker.session != digest(&request.session) || policy.pool(&request.pool).is_none() {
             return None;
         }
         let assignments = request.reports.iter().map(|report| Assignment {

@@ -31,7 +31,7 @@ pub(super) struct Workflow {
     /// Empty once the workflow has started.
     #[serde(default, skip_serializing_if = "is_default")]
     pub after: Vec<Predecessor>,
-    /// The cron job whose backfill has submitted it. It needs feature level 4.
+    /// The cron job whose backfill has submitted it.
     #[serde(default, skip_serializing_if = "is_default")]
     pub backfill_of: Option<String>,
 }
@@ -59,7 +59,6 @@ pub(super) struct Cron {
     pub last_backfill: Option<u64>,
     /// Why the last run submitted nothing.
     pub message: String,
-    // The remaining fields need feature level 4.
     /// The last run that fell due during a backfill, and so had to wait for it.
     #[serde(default, skip_serializing_if = "is_default")]
     pub last_delayed: Option<u64>,

@@ -97,12 +97,6 @@ impl State {
         id: WorkflowId,
         spec: &WorkflowSpec,
     ) -> Result<(Vec<Job>, Size)> {
-        if let Some(field) = spec.level_2_field() {
-            self.require_level_2(field)?;
-        }
-        if let Some(field) = spec.level_3_field() {
-            self.require_level(3, field)?;
-        }
         let new = spec
             .tasks
             .iter()

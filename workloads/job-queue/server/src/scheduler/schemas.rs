@@ -123,7 +123,7 @@ pub struct Job {
 /// A line of a log with `format=frames`: a piece of one process's output.
 #[derive(ToSchema)]
 pub struct LogFrame {
-    /// 0 for merged output, as it is stored at feature level 1.
+    /// 0 for merged output, as releases before 0.4.0 stored it.
     attempt: u32,
     rank: u32,
     /// `stdout` or `stderr`.

@@ -26,7 +26,6 @@ use std::time::Duration;
 
 use anyhow::Context;
 use quorate_job_queue_core::agent::Agent;
-use quorate_job_queue_core::machine::FORMAT;
 use quorate_job_queue_core::proto::SyncRequest;
 use quorate_job_queue_files::BackgroundTask;
 use quorate_member_runtime::Member;
@@ -67,7 +66,6 @@ pub(crate) async fn run(
             .into(),
         capacity: settings.capacity.clone(),
         address: settings.common.bind_address.to_string(),
-        feature_level: FORMAT,
         secrets: grants.secrets(),
         volumes: grants.volumes(),
         ..SyncRequest::default()

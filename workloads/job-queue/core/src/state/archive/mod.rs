@@ -1,4 +1,4 @@
-//! The archive: finished jobs and workflows that are only on disk. It needs feature level 4.
+//! The archive: finished jobs and workflows that are only on disk.
 //!
 //! The leader keeps the most recently finished work in memory, and moves older work from `row/` to
 //! `archive/`, which a new leader does not load. The same steps migrate the history of an older

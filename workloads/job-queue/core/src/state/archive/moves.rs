@@ -32,8 +32,8 @@ impl State {
     fn excess_recent_bytes(&self) -> usize {
         let tenants = self.tenants.values();
         let used: usize = tenants.map(|it| memory_bytes(it.history_size)).sum();
-        let limit = self.max_recent_bytes.filter(|_| self.is_level_4());
-        limit.map_or(0, |limit| used.saturating_sub(limit))
+        self.max_recent_bytes
+            .map_or(0, |limit| used.saturating_sub(limit))
     }
 
     /// Archives the oldest submissions that exceed the memory limit, until `max_jobs` have moved.

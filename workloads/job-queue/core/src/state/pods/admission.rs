@@ -41,7 +41,7 @@ impl State {
             }
             None => admitted == assumed,
         };
-        if !is_valid && self.is_level_2() {
+        if !is_valid {
             self.requeue_as_admitted(id.job, admitted);
         } else if id.attempt != Placeholder::ATTEMPT {
             self.update(id.job, |job| {

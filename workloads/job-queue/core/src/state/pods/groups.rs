@@ -36,12 +36,9 @@ impl State {
     /// Gives each new group a job, and cancels pending jobs whose group has changed or is gone.
     pub(super) fn set_pod_groups(
         &mut self,
-        mut groups: Vec<PodGroup>,
+        groups: Vec<PodGroup>,
         batch_job_uids: Option<&BTreeSet<String>>,
     ) {
-        if !self.is_level_2() {
-            groups.retain(|group| !group.pods.iter().any(|pod| pod.requirements.is_delegated));
-        }
         let mut outdated: BTreeSet<_> = self
             .external_pods
             .values()

@@ -17,10 +17,7 @@ const MAX_PLACEHOLDER_PODS: u32 = 100;
 impl State {
     /// What runs on Kubernetes, and what waits for it.
     pub fn pod_plan(&self) -> PodPlan {
-        let mut plan = PodPlan {
-            may_delegate: self.is_level_2(),
-            ..PodPlan::default()
-        };
+        let mut plan = PodPlan::default();
         let nodes = self
             .jobs_on_node
             .keys()

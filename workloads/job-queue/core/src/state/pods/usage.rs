@@ -104,7 +104,7 @@ impl State {
         pods: &BTreeMap<u32, ObservedPod>,
     ) {
         let job = self.rows.jobs.get(&id);
-        let job = job.filter(|job| job.attempt == attempt && self.is_level_2());
+        let job = job.filter(|job| job.attempt == attempt);
         let Some((job, lease)) = job.and_then(|job| Some((job, job.lease.as_ref()?))) else {
             return;
         };

@@ -136,11 +136,11 @@ fn the_archive_changes_no_response_and_no_retention() {
 }
 
 #[test]
-fn an_older_history_is_archived_in_steps_from_level_4_and_across_a_takeover() {
-    let mut fixture = Fixture::at_level(3, json!({}));
-    fixture.open_archive();
+fn an_older_history_is_archived_in_steps_and_across_a_takeover() {
+    let mut fixture = Fixture::with(json!({}));
     fixture.add_history(5);
     fixture.submit(json!({})).unwrap();
+    fixture.open_archive();
     assert_eq!(fixture.archive_keys(), 0);
     let filter = Filter {
         name: Some("SK-1".into()),
@@ -150,7 +150,6 @@ fn an_older_history_is_archived_in_steps_from_level_4_and_across_a_takeover() {
     let (expected, _) = fixture.search(filter.clone());
     assert_eq!(column(&expected["items"], "id"), json!([1002, 1001, 1000]));
     for (loaded_jobs, has_backlog) in [(1501, true), (501, true), (1, false)] {
-        fixture.state.set_level(4);
         fixture.wait(0);
         let report = fixture.state.report(0);
         assert_eq!(report.archive_progress.is_some(), has_backlog);

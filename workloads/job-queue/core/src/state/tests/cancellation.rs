@@ -33,11 +33,8 @@ fn started_and_unfinished(fixture: &Fixture) -> (usize, usize) {
 
 #[test]
 fn cancelling_a_chain_oldest_first_starts_none_of_its_waiting_runs() {
-    for (level, spec) in [3, 4]
-        .into_iter()
-        .flat_map(|it| [it; 2].into_iter().zip(run_specs()))
-    {
-        let mut fixture = Fixture::at_level(level, json!({}));
+    for spec in run_specs() {
+        let mut fixture = Fixture::with(json!({}));
         let ids = backfill(&mut fixture, "c", spec, 1);
         let result = fixture.call(Request::Cancel(ids.clone())).unwrap();
         assert_eq!(column(&result["items"], "id"), json!(ids));
@@ -117,21 +114,16 @@ fn a_parallel_backfill_is_cancelled_by_name_after_its_cron_job_was_deleted() {
 }
 
 #[test]
-fn a_backfill_of_level_3_is_not_cancelled_by_name() {
-    let mut fixture = Fixture::at_level(3, json!({}));
-    backfill(
-        &mut fixture,
-        "c",
-        json!({ "job": { "command": ["true"] } }),
-        1,
-    );
-    for (level, cause) in [(3, "needs feature level 4"), (4, "30 is the last")] {
-        fixture.state.set_level(level);
-        let error = fixture
-            .call(Request::CancelBackfill("c".into()))
-            .unwrap_err();
-        assert!(error.to_string().contains(cause), "{error}");
+fn a_backfill_that_an_older_release_did_not_mark_is_not_cancelled_by_name() {
+    let mut fixture = Fixture::with(json!({}));
+    let spec = json!({ "job": { "command": ["true"] } });
+    for id in backfill(&mut fixture, "c", spec, 1) {
+        fixture.state.update(id, |job| job.backfill_of = None);
     }
+    let error = fixture
+        .call(Request::CancelBackfill("c".into()))
+        .unwrap_err();
+    assert!(error.to_string().contains("30 is the last"), "{error}");
     assert_eq!(started_and_unfinished(&fixture), (1, 30));
 }
 

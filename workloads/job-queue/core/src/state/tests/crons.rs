@@ -228,20 +228,3 @@ fn a_scheduled_workflow_is_validated_when_it_is_put() {
         );
     }
 }
-
-#[test]
-fn level_1_stores_nothing_that_the_previous_release_would_refuse() {
-    let mut fixture = Fixture::new();
-    fixture.call(put("c", "* * * * *", "Allow")).unwrap();
-    for request in [
-        put("d", "0/15 * * * *", "Allow"),
-        put("d", "@every 1h", "Allow"),
-        Request::PauseCron("c".into(), true),
-        nightly(json!({})),
-    ] {
-        fixture.state.set_level(1);
-        fixture.call(request.clone()).unwrap_err();
-        fixture.state.set_level(2);
-        fixture.call(request).unwrap();
-    }
-}

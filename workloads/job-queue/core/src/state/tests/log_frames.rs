@@ -3,7 +3,7 @@
 use super::*;
 use crate::log_buffer::LogBuffer;
 use crate::proto::Stream;
-use crate::storage::read_log_frames;
+use crate::storage::{log_index_key, read_log_frames};
 
 fn send(fixture: &mut Fixture, buffer: &LogBuffer) {
     let id = fixture.running()[0].0;
@@ -55,11 +55,13 @@ fn frames_have_stream_offsets_across_repeated_reports_and_gaps() {
 }
 
 #[test]
-fn level_1_stores_no_index() {
+fn a_chunk_without_an_index_is_merged_output() {
     let (mut fixture, mut buffer) = (Fixture::new(), LogBuffer::default());
-    fixture.state.set_level(1);
     fixture.submit(json!({})).unwrap();
     buffer.push_stream(Stream::Stderr, b"XY");
     send(&mut fixture, &buffer);
+    let index = stored_key(log_index_key(1, 2).as_bytes());
+    let writes = vec![BatchWrite::Delete(index.into())];
+    fixture.store.write(Batch { writes }).unwrap();
     assert_eq!(frames(&fixture, 1), ["0 stdout 1 Y"]);
 }

@@ -3,10 +3,9 @@
 use super::*;
 use crate::api::NodeVerb;
 
-fn with_workers(level: u32, count: u32) -> Fixture {
+fn with_workers(count: u32) -> Fixture {
     let pools = json!([{ "name": "w", "minReplicas": count, "maxReplicas": count, "capacity": { "cpu": 8 } }]);
-    let mut fixture =
-        Fixture::at_level(level, json!({ "workerPools": pools, "maxLostAttempts": 2 }));
+    let mut fixture = Fixture::with(json!({ "workerPools": pools, "maxLostAttempts": 2 }));
     for ordinal in 0..count {
         fixture
             .state
@@ -40,7 +39,7 @@ fn roll(fixture: &mut Fixture, outdated: &[&str], draining: &[&str]) {
 #[test]
 fn a_retry_prefers_another_node() {
     for exit in [exited(1), Exit::interrupted("no scratch folder")] {
-        let mut fixture = with_workers(1, 2);
+        let mut fixture = with_workers(2);
         let id = fixture.submit(json!({ "retries": 1 })).unwrap();
         fixture.end(0, exit);
         fixture.state.audit_indexes();
@@ -51,7 +50,7 @@ fn a_retry_prefers_another_node() {
 
 #[test]
 fn a_gang_avoids_the_node_of_the_rank_that_failed() {
-    let mut fixture = with_workers(2, 3);
+    let mut fixture = with_workers(3);
     let id = fixture
         .submit(json!({ "replicas": 2, "antiAffinity": "g" }))
         .unwrap();
@@ -144,7 +143,7 @@ fn a_worker_that_keeps_losing_jobs_is_quarantined_for_longer_each_time() {
 
 #[test]
 fn a_cordon_outlasts_the_worker_and_the_leader() {
-    let mut fixture = with_workers(2, 1);
+    let mut fixture = with_workers(1);
     change(&mut fixture, "w-0", NodeVerb::Cordon, None).unwrap();
     fixture.state.expire_worker("w-0");
     assert_eq!(fixture.nodes("state"), json!(["Cordoned"]));
@@ -180,7 +179,7 @@ fn only_the_administrator_changes_a_node_and_only_a_worker() {
 
 #[test]
 fn a_drain_requeues_jobs_at_its_deadline_and_does_not_count_as_a_loss() {
-    let mut fixture = with_workers(2, 1);
+    let mut fixture = with_workers(1);
     let id = fixture.submit(json!({})).unwrap();
     for _ in 0..3 {
         change(&mut fixture, "w-0", NodeVerb::Drain, Some(5)).unwrap();
@@ -201,7 +200,7 @@ fn a_drain_requeues_jobs_at_its_deadline_and_does_not_count_as_a_loss() {
 
 #[test]
 fn a_job_that_a_rollout_interrupted_waits_for_an_upgraded_worker() {
-    let mut fixture = with_workers(1, 2);
+    let mut fixture = with_workers(2);
     let id = fixture.submit(json!({})).unwrap();
     roll(&mut fixture, &["w-0", "w-1"], &["w-0"]);
     assert_eq!(fixture.nodes("state"), json!(["Draining", "Ready"]));
@@ -219,7 +218,7 @@ fn a_job_that_a_rollout_interrupted_waits_for_an_upgraded_worker() {
 
 #[test]
 fn jobs_prefer_upgraded_workers_and_an_abandoned_rollout_stops_draining() {
-    let mut fixture = with_workers(1, 3);
+    let mut fixture = with_workers(3);
     roll(&mut fixture, &["w-0", "w-1"], &["w-1"]);
     let id = fixture.submit(json!({})).unwrap();
     assert_eq!(fixture.job(id)["nodes"], json!(["w-2"]));

@@ -9,7 +9,6 @@ mod crons;
 mod downtime;
 mod explanations;
 mod fan_outs;
-mod feature_level;
 mod files;
 mod followers;
 mod fuzz;
@@ -123,12 +122,8 @@ impl Fixture {
     }
 
     fn with(settings: Value) -> Self {
-        Self::at_level(crate::machine::FORMAT, settings)
-    }
-
-    fn at_level(level: u32, settings: Value) -> Self {
         let mut state = State::new(Rows::default(), policy(settings), 0);
-        state.set_level(level);
+        state.reconcile_tenants(None);
         state.ensure_token_key(&[7; 32]);
         state.sync_worker(sync_request(1, Vec::new())).unwrap();
         Self {

@@ -405,28 +405,6 @@ fn a_batch_job_follows_its_pods_and_is_queued_again_when_it_grows() {
 }
 
 #[test]
-fn feature_level_1_stores_no_pod_state() {
-    let mut fixture = Fixture::at_level(
-        1,
-        json!({ "tenants": [{ "name": "a", "namespace": "ns" }] }),
-    );
-    fixture.observe(|it| it.nodes = Some(vec![node(0)]));
-    let id = fixture.submit(json!({ "image": "x" })).unwrap();
-    fixture.observe(|it| it.created.push((first_rank(id), created("x", "cpu=2"))));
-    fixture.observe_pod(0, "node/0", "cpu=2");
-    fixture.observe(|it| it.groups.push(batch_job(1)));
-    assert!(fixture.state.pod_plan().assignments[0].may_bind);
-    assert!(
-        fixture
-            .state
-            .rows()
-            .jobs
-            .values()
-            .all(|job| job.pod_state.is_none())
-    );
-}
-
-#[test]
 fn a_batch_job_stays_held_through_changes_until_it_is_resumed_or_deleted() {
     let mut fixture = Fixture::on_kubernetes();
     let change = |fixture: &mut Fixture, verb| fixture.state.change_job(1, verb).unwrap();

@@ -24,7 +24,6 @@ fn the_outcome_decides_alike_before_and_after_the_predecessor_has_finished() {
             json!({ "id": 4, "state": "Waiting", "message": "it waits for workflow 1 (Running)" }),
         );
         fixture.take_over(0);
-        fixture.state.set_level(3);
         fixture.exit(code, "");
         let late = fixture.submit(after(1, when)).unwrap();
         assert_eq!(
@@ -103,33 +102,30 @@ fn a_task_a_missing_id_and_the_work_of_another_tenant_are_refused() {
 
 #[test]
 fn the_end_of_the_wait_starts_the_deadline_and_keeps_the_submission_time() {
-    // Release 5 has no other field from which to count the deadline.
-    for (level, submitted_at) in [(4, 0), (3, 6)] {
-        let mut fixture = Fixture::at_level(level, json!({}));
-        fixture.submit(json!({})).unwrap();
-        let mut spec = after(1, "always");
-        spec["deadlineSeconds"] = 5.into();
-        let job = fixture.submit(spec).unwrap();
-        let yaml = "after: [{id: 1}]
+    let mut fixture = Fixture::with(json!({}));
+    fixture.submit(json!({})).unwrap();
+    let mut spec = after(1, "always");
+    spec["deadlineSeconds"] = 5.into();
+    let job = fixture.submit(spec).unwrap();
+    let yaml = "after: [{id: 1}]
 defaults: {command: [x], deadlineSeconds: 5}
 tasks: [{name: list}, {name: each, itemsFrom: list}]";
-        fixture.submit_yaml(yaml).unwrap();
-        fixture.wait(6000);
-        fixture.exit(0, "");
-        let items = Exit {
-            output: "a\nb".into(),
-            ..exited(0)
-        };
-        fixture.end(1, items);
-        fixture.take_over(0);
-        for (millis, stopping) in [(4999, Value::Null), (1, "DeadlineExceeded".into())] {
-            fixture.wait(millis);
-            for id in [job, 5, 6] {
-                assert_fields(
-                    &fixture.job(id),
-                    json!({ "submittedAt": time(submitted_at), "state": "Running", "stopping": stopping }),
-                );
-            }
+    fixture.submit_yaml(yaml).unwrap();
+    fixture.wait(6000);
+    fixture.exit(0, "");
+    let items = Exit {
+        output: "a\nb".into(),
+        ..exited(0)
+    };
+    fixture.end(1, items);
+    fixture.take_over(0);
+    for (millis, stopping) in [(4999, Value::Null), (1, "DeadlineExceeded".into())] {
+        fixture.wait(millis);
+        for id in [job, 5, 6] {
+            assert_fields(
+                &fixture.job(id),
+                json!({ "submittedAt": time(0), "state": "Running", "stopping": stopping }),
+            );
         }
     }
 }

@@ -22,8 +22,8 @@ fn gaps(fixture: &mut Fixture) -> Vec<String> {
 }
 
 /// A schedule of every 5 s, with a backfill of eight runs from second 100 on.
-fn backfilling(level: u32, run: &str) -> Fixture {
-    let mut fixture = Fixture::at_level(level, json!({}));
+fn backfilling(run: &str) -> Fixture {
+    let mut fixture = Fixture::with(json!({}));
     fixture.wait(100_000);
     let mut spec = json!({ "schedule": "*/5 * * * * *", "timeParameters": { "t": "%s" } });
     spec[run] = match run {
@@ -51,8 +51,8 @@ fn run_for(fixture: &mut Fixture, seconds: u64) -> u64 {
 
 #[test]
 fn every_time_that_falls_due_during_a_backfill_runs_in_order() {
-    for (level, run) in [(3, "job"), (4, "job"), (4, "workflow")] {
-        let mut fixture = backfilling(level, run);
+    for run in ["job", "workflow"] {
+        let mut fixture = backfilling(run);
         let backfilled = [3; 8].map(|seconds| run_for(&mut fixture, seconds));
         assert_eq!(backfilled, [5, 10, 15, 20, 25, 30, 35, 40]);
         let live = [0; 4].map(|seconds| run_for(&mut fixture, seconds));
@@ -64,7 +64,7 @@ fn every_time_that_falls_due_during_a_backfill_runs_in_order() {
 
 #[test]
 fn a_time_that_falls_due_while_the_delayed_runs_catch_up_runs_too() {
-    let mut fixture = backfilling(4, "job");
+    let mut fixture = backfilling("job");
     for _ in 0..8 {
         run_for(&mut fixture, 3);
     }
@@ -75,7 +75,7 @@ fn a_time_that_falls_due_while_the_delayed_runs_catch_up_runs_too() {
 
 #[test]
 fn runs_that_are_slower_than_the_schedule_stop_queueing_after_a_backfill() {
-    let mut fixture = backfilling(4, "job");
+    let mut fixture = backfilling("job");
     let mut times = Vec::new();
     while !fixture.running().is_empty() {
         times.push(run_for(&mut fixture, 7));
@@ -89,7 +89,7 @@ fn runs_that_are_slower_than_the_schedule_stop_queueing_after_a_backfill() {
 
 #[test]
 fn cancelling_the_last_queued_run_lets_no_later_one_overtake() {
-    let mut fixture = backfilling(4, "job");
+    let mut fixture = backfilling("job");
     for _ in 0..8 {
         run_for(&mut fixture, 3);
     }
@@ -176,30 +176,4 @@ fn a_gap_that_is_too_long_to_count_has_its_exact_bounds() {
         &skipped["gaps"][0],
         json!({ "first": time(1), "last": "1970-12-31T23:59:59.000Z", "isLowerBound": true }),
     );
-}
-
-#[test]
-fn level_3_writes_no_field_that_release_5_would_refuse() {
-    for run in ["job", "workflow"] {
-        let mut fixture = backfilling(3, run);
-        let after = json!({ "after": [{ "id": 1 }], "deadlineSeconds": 600 });
-        fixture.submit(after).unwrap();
-        fixture.wait(MINUTE);
-        fixture.exit(0, "");
-        fixture.call(Request::PauseCron("c".into(), true)).unwrap();
-        let check = |key: &str, value: &[u8]| {
-            let row: Value = serde_json::from_slice(value).unwrap();
-            for field in [
-                "deadlineFrom",
-                "backfillOf",
-                "lastDelayed",
-                "pausedFrom",
-                "skipped",
-            ] {
-                assert_eq!(row.get(field), None, "{field} in {key}");
-            }
-            Ok(true)
-        };
-        crate::storage::scan(&fixture.store, "row/".."row0", check).unwrap();
-    }
 }

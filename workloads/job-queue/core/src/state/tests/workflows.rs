@@ -139,21 +139,6 @@ fn a_fan_out_skips_empty_lines_and_respects_max_jobs() {
 }
 
 #[test]
-fn at_level_1_a_task_takes_64_kib_of_inputs_including_line_ends() {
-    for (last, state) in [(4095, "Running"), (4096, "Failed")] {
-        let mut fixture = Fixture::new();
-        fixture.state.set_level(1);
-        let tasks =
-            json!([{ "name": "a", "items": vec![0; 17] }, { "name": "b", "dependsOn": ["a"] }]);
-        let id = fixture.workflow(None, tasks).unwrap();
-        for length in [0, last].into_iter().chain([4095; 15]) {
-            fixture.exit(0, &"x".repeat(length));
-        }
-        assert_eq!(fixture.job(id + 18)["state"], state);
-    }
-}
-
-#[test]
 fn a_rerun_lists_items_again_and_drops_the_checkpoints_downstream() {
     let mut fixture = Fixture::new();
     let tasks = json!([
@@ -253,7 +238,7 @@ fn parameters_and_defaults_reach_all_tasks_unless_overridden() {
 }
 
 #[test]
-fn settings_are_validated_and_need_level_2() {
+fn settings_are_validated() {
     for (workflow, task, field) in [
         ("parameters: {a-b: 1, A_B: 2}", "", "parameters"),
         ("parameters: {a b: 1}", "", "parameters[\"a b\"]"),
@@ -268,9 +253,6 @@ fn settings_are_validated_and_need_level_2() {
         let mut fixture = Fixture::new();
         let yaml = format!("{workflow}\ntasks: [{{name: t, command: [x], {task}}}]");
         assert_eq!(invalid_field(fixture.submit_yaml(&yaml)).unwrap(), field);
-        fixture.state.set_level(1);
-        let error = fixture.submit_yaml(&yaml).unwrap_err();
-        assert!(error.to_string().contains("upgrade"), "{error}");
     }
 }
 
