@@ -15,7 +15,7 @@ use crate::shell::{self, cached};
 use crate::test_lock::{lock_machine, quorate};
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
-const ETCD: &str = "etcd-3.6.8";
+const ETCD: &str = "etcd-3.7.5";
 const ETCD_HOST: &str = "127.0.78.30";
 
 fn page(name: &str) -> Result<String> {

@@ -86,7 +86,7 @@ fn helm_output_matches_the_kubernetes_schema() {
     ] {
         let path = root.join("charts").join(chart);
         let template = format!(
-            "go run -trimpath helm.sh/helm/v3/cmd/helm template quorate {} --kube-version=1.34 --set {values}",
+            "go run -trimpath helm.sh/helm/v4/cmd/helm template quorate {} --kube-version=1.34 --set {values}",
             path.display()
         );
         let made = stdout_of(&modules.join("helm"), &template);

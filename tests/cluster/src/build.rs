@@ -63,7 +63,7 @@ const MODULES: [Module; 5] = [
     Module {
         name: "helm",
         conda: &["kubernetes-helm=4.2.0"],
-        binaries: &[("helm", "helm.sh/helm/v3/cmd/helm")],
+        binaries: &[("helm", "helm.sh/helm/v4/cmd/helm")],
     },
 ];
 

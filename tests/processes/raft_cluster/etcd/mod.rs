@@ -16,7 +16,7 @@ const SOURCES: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
     "/../tests/processes/raft_cluster/etcd"
 );
-const ETCD: &str = "etcd-3.6.8";
+const ETCD: &str = "etcd-3.7.5";
 const STORAGE_TESTS: &str = "kubernetes-storage-tests-0.34.4";
 
 fn install(tool: &str) -> Result<PathBuf> {
@@ -123,7 +123,7 @@ fn a_running_etcd_is_imported() -> Result<()> {
 #[test]
 #[ignore = "builds tools, and needs root: make soak PART=clients/etcd"]
 fn etcds_alerts_fire_and_its_dashboard_has_values() -> Result<()> {
-    scenario("etcd-mixin-3.6.8", "alerts.sh")
+    scenario("etcd-mixin-3.7.5", "alerts.sh")
 }
 
 #[test]
