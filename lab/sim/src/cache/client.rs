@@ -186,6 +186,38 @@ impl World {
         self.end_round_soon(at);
     }
 
+    /// A client sends twice the backlog at once. The primary must stop reading before a member that
+    /// it copies to falls out of the backlog, or that copy would never end.
+    pub(super) fn run_pipeline(&mut self, at: usize) {
+        let (now, clock) = (self.now(), self.clock(at));
+        let Some(Process {
+            node,
+            store,
+            stalled: None,
+            ..
+        }) = &mut self.nodes[at].process
+        else {
+            return;
+        };
+        let is_writable =
+            matches!(node.role(), Role::Primary { .. }) && node.admits(true, clock).is_ok();
+        let key = keys_in(store.engine.served_slots()).next();
+        let Some(key) = key.filter(|_| is_writable) else {
+            return;
+        };
+        let end = node.offset() + 2 * self.kind.parameters.settings.backlog;
+        while node.offset() < end
+            && !node.should_throttle_writes(clock)
+            && store.write_and_delete(key, now).is_some()
+        {
+            node.on_executed(&mut store.data(now));
+        }
+        let is_throttled = node.should_throttle_writes(clock);
+        self.counters
+            .add_if("pipelines throttled during a copy", is_throttled);
+        self.end_round_soon(at);
+    }
+
     /// A client sends `FLUSHALL`, and does not wait for the reply.
     pub(super) fn flush_all(&mut self, at: usize) {
         let now = self.now();

@@ -42,6 +42,7 @@ impl Kind for Cache {
         "transfers during recovery",
         "copies that outlasted a silence",
         "copies that timed out",
+        "pipelines throttled during a copy",
         "pauses longer than every timeout",
         "replies replayed",
         "positions kept during a recovery",
@@ -260,6 +261,7 @@ impl Kind for Cache {
             Event::Restart { .. } => {}
             Event::LogWritten { at } => world.finish_log_write(at),
             Event::Flush { at } => world.flush_all(at),
+            Event::Pipeline { at } => world.run_pipeline(at),
             Event::Scale => world.scale(),
             Event::Reconcile => world.reconcile(),
             Event::Observed { map } => world.on_observed(&map),

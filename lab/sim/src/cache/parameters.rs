@@ -77,6 +77,8 @@ pub struct Parameters {
     pub aborts_scripts: bool,
     /// Clients load and delete function libraries.
     pub has_functions: bool,
+    /// A client pipelines more than the backlog whenever a copy begins.
+    pub has_pipelines: bool,
     /// The nodes evict only keys with a TTL.
     pub is_volatile: bool,
     /// Clients send `FLUSHALL`.
@@ -162,7 +164,7 @@ impl Parameters {
             is_persistent: false,
             backlog: 1 << rng.u32(6..16).min(rng.u32(6..20)),
             snapshot_chunk_bytes: 1 << rng.u32(0..10).min(rng.u32(0..12)),
-            chunks_per_report: 2,
+            chunks_per_report: draw_size(rng, 16) as u32,
             send_window: 16,
             group: (0..voters).map(|at| format!("n-{at}").into()).collect(),
             bootstrap_wait: Duration::from_millis(500),
@@ -211,6 +213,10 @@ impl Parameters {
                 settings.backlog = settings.backlog.max(MIN_REALISTIC_BACKLOG);
             }
         }
+        let has_pipelines = dataset == Dataset::Mixed && !one_crash && rng.u8(..8) == 0;
+        if has_pipelines {
+            settings.backlog = MIN_REALISTIC_BACKLOG;
+        }
         let scales = if one_crash || rng.bool() {
             0
         } else {
@@ -239,6 +245,7 @@ impl Parameters {
             hot_key: rng.u8(..TYPES.len() as u8),
             aborts_scripts: dataset == Dataset::Mixed && rng.u8(..4) == 0,
             has_functions: dataset == Dataset::Mixed && rng.u8(..6) == 0,
+            has_pipelines,
             is_volatile: dataset == Dataset::Evicting && rng.bool(),
             flushes: dataset == Dataset::Mixed && mix.enables(rng) && rng.bool(),
             latency: if is_slow { ms(rng.u64(4..15)) } else { 0 },

@@ -49,6 +49,7 @@ impl Target for Cache {
             transfer_rate: None,
             aborts_scripts: false,
             has_functions: false,
+            has_pipelines: false,
             segment_bytes: 16 << 10,
             save_odds: 100,
             leader_changes: false,

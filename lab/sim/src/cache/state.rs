@@ -104,6 +104,8 @@ pub enum Event {
     ClientTimeout { client: usize, number: u64 },
     /// A `FLUSHALL` arrives at a node.
     Flush { at: usize },
+    /// A pipeline of writes arrives at a node.
+    Pipeline { at: usize },
     /// The desired layout changes.
     Scale,
     /// The operator reconciles.

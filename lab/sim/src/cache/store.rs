@@ -34,6 +34,7 @@ pub const JITTER_PERCENT: u8 = 30;
 const HUGE_SLOT_KEYS: usize = 4000;
 const BULK_KEYS: usize = 250;
 const FILLER_BYTES: usize = 12 << 10;
+const TRANSIENT_BYTES: usize = 256;
 
 /// The name and slot of each key.
 static NAMES: LazyLock<[(String, u16); KEYS as usize]> = LazyLock::new(|| {
@@ -247,6 +248,13 @@ impl Store {
                 &Request::of(command.split(' ')),
             );
         }
+    }
+
+    /// Adds to the replication stream without changing the data. Returns `None` if the key's slot is not served here.
+    pub fn write_and_delete(&mut self, number: u8, now: Time) -> Option<()> {
+        let key = format!("{{{}}}transient", name_of(number));
+        self.run(&["SET", &key, &"x".repeat(TRANSIENT_BYTES)], now)?;
+        self.run(&["DEL", &key], now).map(drop)
     }
 
     fn is_huge(&self, number: u8) -> bool {

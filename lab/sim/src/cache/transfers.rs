@@ -7,7 +7,7 @@ use quorate_cache_core::{Slots, Snapshot};
 
 use super::parameters::Dataset;
 use super::process::Stream;
-use super::state::World;
+use super::state::{Event, World};
 
 /// How often a node may be sent each source's data: the rest of a copy that began during the
 /// faults, a whole copy, and another after a failover.
@@ -16,6 +16,14 @@ const MAX_SNAPSHOTS: u64 = 3;
 impl World {
     /// Records a replication message when it is sent.
     pub(super) fn record_sent(&mut self, [from, to]: [usize; 2], message: &ReplicationMessage) {
+        if self.kind.parameters.has_pipelines
+            && let ReplicationMessage::Data {
+                payload: Payload::FullResync { .. } | Payload::SlotResync { .. },
+                ..
+            } = message
+        {
+            self.after_on(0, from, Event::Pipeline { at: from });
+        }
         match *message {
             ReplicationMessage::Psync {
                 epoch, stream_id, ..

@@ -38,7 +38,7 @@ impl FaultMix {
     }
 }
 
-/// Draws the batch sizes and windows of a Raft member from the member's own seed.
+/// Draws a Raft member's batch sizes, windows and log limits from the member's own seed.
 pub fn draw_raft_limits(config: &mut quorate_multi_raft_core::Config) {
     let rng = &mut Rng::with_seed(!config.seed);
     // With both limits small, a follower could never catch up under load.
@@ -53,4 +53,9 @@ pub fn draw_raft_limits(config: &mut quorate_multi_raft_core::Config) {
     config.max_apply_entries = draw_size(rng, 256);
     config.chunk_window = draw_size(rng, 8);
     config.max_segments = 1 + draw_size(rng, 16);
+    config.segment_bytes = 1024 * draw_size(rng, 32) as u64;
+    config.compact_after_entries = 4 * draw_size(rng, 16) as u64;
+    config.keep_entries = draw_size(rng, 16) as u64 - 1;
+    config.chunk_bytes = config.chunk_bytes.min(256 * draw_size(rng, 256));
+    config.max_snapshot_sends = draw_size(rng, 4);
 }

@@ -309,8 +309,8 @@ impl Kind for JobQueue {
         if self.draws_raft_limits {
             draw_raft_limits(config);
             // A short run commits too little for a snapshot otherwise.
-            config.compact_after_entries = 8;
-            config.keep_entries = 2;
+            config.compact_after_entries = config.compact_after_entries.min(12);
+            config.keep_entries %= 4;
         }
     }
 

@@ -23,6 +23,11 @@ pub(super) fn any_user<M: Members>(example: &'static Example, rng: &mut Rng) -> 
     let position = rng.usize(..60);
     let members = sizes.map(|sizes| sizes[position % sizes.len()]);
     let mut user = User::new(example, members.collect());
+    if let Some(voters) = user.max_voters()
+        && rng.u8(..3) == 0
+    {
+        user.members[0] = voters + 1;
+    }
     user.policy = Policy::any(rng);
     user.omits_version = rng.bool();
     user.aborts_next_pause = rng.bool();

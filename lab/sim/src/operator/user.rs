@@ -1,5 +1,6 @@
 //! The spec that the operator simulation's user wants, and the edits that the user can make to it.
 
+use quorate_plan::Voters;
 use quorate_plan::testing::Example;
 use serde_json::{Value, json};
 
@@ -93,6 +94,15 @@ impl User {
             has_client: false,
             previous_tls: None,
             bursts: Bursts::default(),
+        }
+    }
+
+    /// The number of voters, if the only pool can have further members. Only a drain protects the
+    /// data of those, whereas the Raft configuration also keeps a voter's pod and claim.
+    pub fn max_voters(&self) -> Option<i32> {
+        match (self.example.voters, self.example.pools) {
+            (Some(Voters::First(voters)), [_]) => Some(voters),
+            _ => None,
         }
     }
 

@@ -252,6 +252,10 @@ impl Parameters {
 
     /// Sets the timeouts and limits of a node's member.
     pub fn configure(&self, slot: usize, config: &mut quorate_multi_raft_core::Config) {
+        // The seed's own limits replace some of these.
+        if self.has_small_limits {
+            draw_raft_limits(config);
+        }
         *config = quorate_multi_raft_core::Config {
             election_timeout: Duration::from_millis(ELECTION_MS),
             lag_bound_entries: self.lag_bound,
@@ -272,7 +276,6 @@ impl Parameters {
         if self.has_small_limits {
             config.catch_up_timeout = Duration::from_millis(CATCH_UP_MS);
             config.max_sample_age = Duration::from_millis(CATCH_UP_MS);
-            draw_raft_limits(config);
             let rng = &mut Rng::with_seed(config.seed);
             config.max_sessions = draw_size(rng, 256) as u64;
             config.max_pending_requests = draw_size(rng, 4096);

@@ -233,8 +233,7 @@ impl Kind for Mvcc {
         config.catch_up_timeout = Duration::from_micros(REQUEST_TIMEOUT);
         draw_raft_limits(config);
         config.compact_after_entries = 1 + config.seed % 8;
-        config.keep_entries = 2;
-        config.segment_bytes = 2 << 10;
+        config.keep_entries %= 4;
     }
 
     fn on_group_event(world: &mut World, at: usize, event: GroupEvent<'_>) {

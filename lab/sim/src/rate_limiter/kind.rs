@@ -95,6 +95,7 @@ impl Kind for RateLimiter {
         "chunks not queued",
         "handovers not confirmed",
         "confirmed copies dropped",
+        "replications just before a new ring",
         "replies replayed",
     ];
     const OPERATIONS: &[&str] = &[ELECTION, HANDOVER, LEASE, RESERVATION];
@@ -298,7 +299,7 @@ impl Kind for RateLimiter {
             Event::ConfirmTimeout { at, number } => world.finish_handover(at, number),
             Event::LoseReplicatedVolume { at } => world.lose_replicated_volume(at),
             Event::Replicate { at } => {
-                world.replicate(at);
+                world.on_replication_timer(at);
                 if world.rng.bool() {
                     world.write_checkpoint(at);
                 }

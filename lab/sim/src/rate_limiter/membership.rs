@@ -106,6 +106,13 @@ impl World {
     /// Applies a ring that a member read from the group at `read_started`, or received from a peer (`None`).
     pub(super) fn on_ring(&mut self, at: usize, ring: &Ring, read_started: Option<Duration>) {
         let (now, clock) = (self.now(), self.clock(at));
+        let process = self.nodes[at].process.as_ref();
+        if self.kind.parameters.replicates_late
+            && process.is_some_and(|it| it.membership.version() < ring.version)
+        {
+            self.counters.add("replications just before a new ring");
+            self.replicate(at);
+        }
         let Some(process) = &mut self.nodes[at].process else {
             return;
         };

@@ -40,6 +40,9 @@ pub struct Parameters {
     pub full_disks: bool,
     /// Whether some chunks time out in the queue of their connection, which then works again.
     pub full_queues: bool,
+    /// Whether a member replicates just before it learns of a new ring. Its former backup may then
+    /// get a counter that it has already handed over.
+    pub replicates_late: bool,
     /// The capacity of each member's counter table.
     pub max_counters: usize,
     /// The entries that one sweep of the table visits.
@@ -125,6 +128,7 @@ impl Parameters {
         };
         let user = scale * rng.u32(1..20);
         let has_slow_transfers = !is_slow && rng.u8(..5) == 0;
+        let replicates_late = domains.contains(&"days") && rng.bool();
         let data_scale = if shape.is_large { 16 } else { 1 };
         Self {
             members,
@@ -134,6 +138,7 @@ impl Parameters {
             latency: if is_slow { ms(rng.u64(5..30)) } else { 0 },
             full_disks: mix.enables(rng),
             full_queues: mix.enables(&mut Rng::with_seed(!rng.get_seed())) && !is_small,
+            replicates_late,
             max_counters: if is_small { rng.usize(1..12) } else { 10_000 },
             sweep_batch: draw_size(&mut Rng::with_seed(!rng.get_seed()), 4096),
             handover_batch: if has_slow_transfers {
@@ -173,6 +178,7 @@ impl Parameters {
                 || is_small
                 || is_slow
                 || has_slow_transfers
+                || replicates_late
                 || rng.u8(..4) == 0,
             pauses: mix.enables(rng),
             // Such a seed runs for much longer.

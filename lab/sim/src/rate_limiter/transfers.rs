@@ -56,10 +56,14 @@ impl World {
         self.on_message(at, from, bytes, usage);
     }
 
+    pub(super) fn on_replication_timer(&mut self, at: usize) {
+        self.after_on(REPLICATION_INTERVAL, at, Event::Replicate { at });
+        self.replicate(at);
+    }
+
     /// Replicates long-window counters to their backup members.
     pub(super) fn replicate(&mut self, at: usize) {
         let time = self.time(at);
-        self.after_on(REPLICATION_INTERVAL, at, Event::Replicate { at });
         let process = self.nodes[at].process.as_mut().expect("the member runs");
         let Some(ring) = process.ownership().ring().cloned() else {
             return;

@@ -17,7 +17,7 @@ use super::state::{
 };
 use crate::harness::{
     Config, DataShape, ELECTION, FaultRates, GroupConfig, GroupEvent, Guarantee, Kind,
-    MetadataKind, Phase,
+    MetadataKind, Phase, draw_raft_limits,
 };
 use crate::queue::ms;
 use crate::seeds::{Bug, bugs_of};
@@ -54,6 +54,7 @@ impl Kind for StreamProcessor {
         "lost volumes of Raft voters",
         "rebuilds",
         "loads that outlast the failure timeout",
+        "loads that outlast the checkpoint interval",
         "transfers during recovery",
         "directives replayed after newer ones",
         "clean stops that write back",
@@ -305,6 +306,12 @@ impl Kind for StreamProcessor {
                     .counters
                     .add_many("output records", world.kind.oracle.records as u32);
             }
+        }
+    }
+
+    fn configure_member(&self, _: usize, config: &mut quorate_multi_raft_core::Config) {
+        if self.parameters.has_small_raft_limits {
+            draw_raft_limits(config);
         }
     }
 

@@ -27,6 +27,8 @@ pub enum Slow {
     Brokers,
     /// Checkpoint files and Raft snapshots travel at this many bytes per second.
     Transfers(u64),
+    /// Each load of checkpoint files outlasts the checkpoint interval, however small they are.
+    Loads,
 }
 
 #[derive(Clone, Debug)]
@@ -75,6 +77,7 @@ pub struct Parameters {
     batch_writes: usize,
     min_chain_length: usize,
     pub write_back: WriteBackLimits,
+    pub has_small_raft_limits: bool,
 }
 
 impl Parameters {
@@ -86,13 +89,16 @@ impl Parameters {
                 Slow::Links,
                 Slow::Volumes,
                 Slow::Brokers,
+                Slow::Loads,
                 transfers,
                 transfers,
             ])
             .filter(|_| rng.u8(..8) == 0);
         let upgrade_at_ms = (rng.u8(..5) == 0).then(|| rng.u64(400..1200));
         let script = Script::draw(final_level(upgrade_at_ms) >= TRUNCATE_LEVEL, rng);
-        let has_failures = rng.u8(..if slow.is_some() { 2 } else { 6 }) > 0;
+        // A seed with failures has a failure timeout in which no such load ends.
+        let has_failures =
+            slow != Some(Slow::Loads) && rng.u8(..if slow.is_some() { 2 } else { 6 }) > 0;
         let is_exactly_once = rng.u8(..5) > 0;
         let shared_checkpoints = rng.u8(..4) == 0;
         let faulty_volume =
@@ -162,6 +168,7 @@ impl Parameters {
                 draw_size(rng, 16)
             },
             write_back: draw_write_back_limits(rng),
+            has_small_raft_limits: slow.is_none() && rng.bool(),
             script,
         }
     }

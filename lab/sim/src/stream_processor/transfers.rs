@@ -14,11 +14,20 @@ use crate::queue::{Time, ms};
 const MAX_READS: u64 = 4;
 /// The format version and the checksum.
 const FILE_OVERHEAD: u64 = 5;
+/// Longer than every checkpoint interval. Two loads end within the two failure timeouts for which a
+/// checkpoint waits.
+const SLOW_LOAD_TIME: Time = ms(450);
 
 impl World {
     pub(super) fn transfer_time(&mut self, traffic: Traffic) -> Time {
-        let Some(Slow::Transfers(rate)) = self.kind.parameters.slow else {
-            return 0;
+        let rate = match self.kind.parameters.slow {
+            Some(Slow::Transfers(rate)) => rate,
+            Some(Slow::Loads) if traffic.is_load() => {
+                self.counters
+                    .add("loads that outlast the checkpoint interval");
+                return SLOW_LOAD_TIME;
+            }
+            _ => return 0,
         };
         let time = traffic.remote * ms(1000) / rate;
         self.counters.add_if(

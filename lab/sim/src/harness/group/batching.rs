@@ -30,7 +30,7 @@ impl<K: Kind> World<K> {
                 .add("rounds in which proposals waited for a batch");
         }
         let first = inputs.len();
-        member.batch_queue.take(inputs, usize::MAX);
+        member.batch_queue.take(inputs, member.max_batch);
         for input in &inputs[first..] {
             if let Input::Request { correlation_id, .. } = input {
                 member.proposals.insert(*correlation_id);

@@ -18,6 +18,7 @@ use super::event::{Envelope, GroupEvent, MemberEvent};
 use super::state::{IoQueues, Member};
 use crate::harness::aim::{ELECTION, MEMBERSHIP_CHANGE, SNAPSHOT_TRANSFER};
 use crate::harness::network::Channel;
+use crate::harness::swarm::draw_size;
 use crate::harness::work::metered;
 use crate::harness::world::{Kind, ProcessEvent, World};
 use crate::queue::{Time, ms};
@@ -61,6 +62,7 @@ impl<K: Kind> World<K> {
         }
         // Some members take their store for large, and so keep the log for followers that are behind.
         let store_size = (config.seed % 4 == 1).then_some(Input::StoreSize(16 << 10));
+        let max_batch = draw_size(&mut self.rng, 1024);
         let mut recovered = recover(config, &identity, &disk, &data.store, clock)?;
         if is_fresh {
             data.identity = Some(identity.id);
@@ -73,6 +75,7 @@ impl<K: Kind> World<K> {
             inbox: store_size.into_iter().collect(),
             replayed: Vec::new(),
             batch_queue: BatchQueue::new(Duration::from_micros(group.config.batch_delay)),
+            max_batch,
             proposals: BTreeSet::new(),
             notices: CommitNotices::default(),
             round_at: None,

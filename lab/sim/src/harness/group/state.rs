@@ -95,6 +95,8 @@ pub struct Member {
     /// The positions of the replayed replies in `inbox`.
     pub(super) replayed: Vec<usize>,
     pub(super) batch_queue: BatchQueue<Input>,
+    /// The most proposals that one round takes from the queue.
+    pub max_batch: usize,
     /// The unanswered proposals that have left the batch queue.
     pub(super) proposals: BTreeSet<CorrelationId>,
     pub(super) notices: CommitNotices,

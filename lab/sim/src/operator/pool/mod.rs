@@ -395,8 +395,9 @@ impl Members for Pool {
         }
     }
 
-    /// An upgrade before any revision is stable, or a faulty one of a single pod. That canary's
-    /// revision becomes the StatefulSet's current one, so its rollback looks like an upgrade.
+    /// The drain of a member that does not vote, an upgrade before any revision is stable, or a
+    /// faulty one of a single pod. That canary's revision becomes the StatefulSet's current one, so
+    /// its rollback looks like an upgrade.
     fn risky_edit(&self, cluster: &Cluster) -> Option<Edit> {
         let user = &cluster.user;
         if cluster.api.sets.keys().any(|it| is_staging_set(it)) {
@@ -406,6 +407,8 @@ impl Members for Pool {
             None
         } else if cluster.api.resource["status"]["stable"].is_null() {
             Some(Edit::Upgrade)
+        } else if user.max_voters() == Some(user.members[0] - 1) && user.settings.is_empty() {
+            Some(Edit::ScaleTo(user.members[0] - 1))
         } else {
             (user.members[0] == 1 && user.policy.analyses()).then_some(Edit::FaultyUpgrade)
         }

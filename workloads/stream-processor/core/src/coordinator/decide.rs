@@ -201,7 +201,11 @@ impl Coordinator {
             let report = self.members.get(&owner.name);
             report.is_some_and(|it| it.progress.catching_up.intersects(moving))
         };
-        if target.owners.iter().any(is_catching_up) && !planted!(MoveDoesNotWaitForLoad) {
+        let mut waits = target.owners.iter().any(is_catching_up);
+        if planted!(MoveDoesNotWaitForLoad) {
+            waits = false;
+        }
+        if waits {
             self.config.failure_timeout() * CATCH_UP_TIMEOUTS
         } else {
             self.config.heartbeat_interval * 2

@@ -88,6 +88,10 @@ impl<S: StateStore> WriteBackStore<S> {
     }
 
     fn for_scan(&self, start: &[u8], end: &[u8]) -> Result<&S, StateError> {
+        // A discard first scans its key group, which would write back as well.
+        if planted!(DiscardSkipsWriteBack) && start.len() == 1 {
+            return Ok(&self.store);
+        }
         if keys::is_of_node(start) && end.starts_with(&start[..keys::PREFIX_BYTES]) {
             Ok(&self.store)
         } else {
