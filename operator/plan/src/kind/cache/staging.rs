@@ -40,7 +40,7 @@ pub(super) struct UploadStatus {
 }
 
 impl UploadStatus {
-    /// `None` if the member has persistence, or is of release 0.4 or earlier.
+    /// `None` if the member has persistence.
     pub fn of(member: &Member<'_>) -> Option<Self> {
         Self::deserialize(member.status?.kind_status.as_ref()?.get("staging")?).ok()
     }

@@ -28,9 +28,7 @@ pub struct Request {
     pub cluster: String,
     pub direction: Direction,
     pub shard: u16,
-    /// Whether the member loads the staged keys when it starts, so that its upload supersedes them.
-    /// A member of release 0.5.0 restarts empty, and omits this field.
-    #[serde(default)]
+    /// Always true. Without it, a staging pod of release 0.6.0 refuses a repeated upload.
     pub downloads_at_start: bool,
 }
 

@@ -15,7 +15,7 @@ use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 
 use super::client::POLL_INTERVAL;
-use super::connection::{Connection, Direction, Request};
+use super::connection::{Connection, Direction};
 use crate::persistence::{Record, SnapshotFolder};
 use crate::settings::MemberSettings;
 
@@ -91,7 +91,7 @@ impl StagingServer {
             .context("there is no such shard")?;
         if request.direction == Direction::Upload {
             let path = folder.write().unwrap_or_else(PoisonError::into_inner);
-            open_for_upload(path.clone(), &request)?
+            SnapshotFolder::create(path.clone())?
                 .replace(&self.stop, |sink| connection.read_records(sink))?;
             return connection.confirm();
         }
@@ -104,18 +104,6 @@ impl StagingServer {
             None => Record::Header { tier_bytes: 0 }.write(sink),
         })
     }
-}
-
-/// Opens a shard's folder, unless the upload could replace its keys with an empty keyspace.
-fn open_for_upload(path: PathBuf, request: &Request) -> Result<SnapshotFolder> {
-    let folder = SnapshotFolder::create(path)?;
-    ensure!(
-        request.downloads_at_start || folder.is_unused()?,
-        "shard {} is staged already, and its member of release 0.5.0 may have restarted empty \
-         since, so the staged keys are kept instead of its current ones",
-        request.shard
-    );
-    Ok(folder)
 }
 
 impl StatusSource for StagingServer {
@@ -133,25 +121,5 @@ impl StatusSource for StagingServer {
 
     fn readiness(&self) -> Result<(), String> {
         Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_member_that_may_have_restarted_empty_does_not_replace_staged_keys() -> Result<()> {
-        let folder = tempfile::tempdir()?;
-        let path = folder.path().join("shard-0");
-        // As release 0.5.0 sends it.
-        let mut request: Request =
-            serde_json::from_str(r#"{"cluster":"a","direction":"Upload","shard":0}"#)?;
-        open_for_upload(path.clone(), &request)?;
-        // The first snapshot.
-        std::fs::create_dir(path.join("1"))?;
-        assert!(open_for_upload(path.clone(), &request).is_err());
-        request.downloads_at_start = true;
-        open_for_upload(path, &request).map(drop)
     }
 }
