@@ -341,8 +341,7 @@ async fn a_lagging_member_catches_up_from_a_snapshot() {
 
 #[tokio::test]
 async fn one_trace_leads_from_the_client_to_the_commit() {
-    // These are the crate names of version 0.3.
-    let debug = "--log-filter=info,quorate_node=debug,quorate_group=debug";
+    let debug = "--log-filter=info,quorate_server_base=debug,quorate_multi_raft=debug";
     let cluster = Cluster::group(3, &[debug, "--log-format=json"]).await;
     let leader = cluster.leader().await;
     let mut others = cluster.members.iter();

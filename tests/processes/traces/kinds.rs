@@ -92,7 +92,7 @@ fn exercise(host: &LocalHost, collector: &Collector, case: &Case) -> Result<()> 
     let mut spec = case.spec.clone();
     spec["tracing"] =
         json!({ "endpoint": collector.endpoint, "sampling": "0%", "caSecretName": "otel" });
-    spec["logging"] = json!({ "filter": "info,quorate_node::http=debug" });
+    spec["logging"] = json!({ "filter": "info,quorate_server_base::http=debug" });
     host.create(spec)?;
     let members = host.up.members()?;
     for member in members.iter().filter(|it| !it.name.contains("worker")) {

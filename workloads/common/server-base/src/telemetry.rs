@@ -6,14 +6,6 @@ use serde::Serialize;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::util::SubscriberInitExt;
 
-/// The crate names of versions up to 0.3, which log filters may still use, and the present ones.
-const RENAMED_CRATES: [(&str, &str); 4] = [
-    ("quorate_node", "quorate_server_base"),
-    ("quorate_member", "quorate_member_runtime"),
-    ("quorate_group", "quorate_multi_raft"),
-    ("quorate_group_core", "quorate_multi_raft_core"),
-];
-
 /// The format of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -39,14 +31,7 @@ impl FromStr for LogFilter {
 
 impl LogFilter {
     fn to_env_filter(&self) -> anyhow::Result<EnvFilter> {
-        let directives = self.0.split(',').map(|directive| {
-            let name = directive.trim().split([':', '=', '[']).next();
-            match RENAMED_CRATES.iter().find(|(old, _)| Some(*old) == name) {
-                Some((old, new)) => directive.replacen(old, new, 1),
-                None => directive.to_owned(),
-            }
-        });
-        let filter = EnvFilter::try_new(directives.collect::<Vec<_>>().join(","))?;
+        let filter = EnvFilter::try_new(&self.0)?;
         // Keeps the trace ID in the lines of a filter that has no default level.
         Ok(filter.add_directive("quorate_telemetry::span=error".parse()?))
     }
@@ -73,39 +58,6 @@ pub fn init(format: LogFormat, filter: &LogFilter) -> anyhow::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn filters_with_released_crate_names_select_the_renamed_crates() {
-        let parsed = |text: &str| {
-            text.parse::<LogFilter>()
-                .unwrap()
-                .to_env_filter()
-                .unwrap()
-                .to_string()
-        };
-        for (old, new) in [
-            (
-                "quorate_node::http::observe=debug",
-                "quorate_server_base::http::observe=debug",
-            ),
-            ("info,quorate_member=off", "quorate_member_runtime=off"),
-            (
-                "quorate_member_runtime::bus=warn",
-                "quorate_member_runtime::bus=warn",
-            ),
-            (
-                "quorate_group[commit]=debug",
-                "quorate_multi_raft[commit]=debug",
-            ),
-            ("quorate_group_core", "quorate_multi_raft_core=trace"),
-        ] {
-            assert!(
-                parsed(old).split(',').any(|it| it == new),
-                "{}",
-                parsed(old)
-            );
-        }
-    }
 
     #[test]
     fn filter_is_validated_when_parsed() {
