@@ -4,7 +4,6 @@ use quorate_check::{Budget, Checker};
 use quorate_history::{History, Verdict};
 use quorate_kv_store_core::api::{self, Error, ReadLevel, Request};
 use quorate_kv_store_core::keys::{self, Class};
-use quorate_kv_store_core::level;
 use quorate_kv_store_core::node::Input;
 use quorate_lab_plan::{Workload, WorkloadName};
 use serde_json::Value;
@@ -80,11 +79,7 @@ impl World {
         if has_stopped && self.kind.dynamodb.is_none() {
             return;
         }
-        // Slow transactions are known to starve at the first feature level.
-        let mut processes = self.nodes.iter().filter_map(|it| it.process.as_ref());
-        let must_wait = self.kind.parameters.slowness > 0
-            && processes.any(|it| it.node.context().level < level::PARALLEL_COMMIT);
-        let Some(at) = self.pick_server().filter(|_| !must_wait) else {
+        let Some(at) = self.pick_server() else {
             return self.schedule_client(client);
         };
         if self.kind.dynamodb.is_some() && (has_stopped || self.rng.u8(..3) > 0) {

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use quorate_kv_store_core::keys::Class;
+use quorate_kv_store_core::node;
 use quorate_kv_store_core::range::Entry;
-use quorate_kv_store_core::{level, node};
 
 use super::dynamodb::executor::{CallResult, Effect, Executor};
 use super::dynamodb::workload::{Call, OpenCall};
@@ -24,11 +24,6 @@ impl World {
     pub(super) fn call_dynamodb(&mut self, client: usize, at: usize) {
         let now = self.now();
         let wall_ms = self.nodes[at].clock.wall(now).as_millis() as u64;
-        let process = self.nodes[at]
-            .process
-            .as_ref()
-            .expect("the member is ready");
-        let allows_streams = process.node.context().level >= level::STREAMS;
         let workload = self.kind.dynamodb.as_mut().expect("the seed has a table");
         let call = if self.phase >= Phase::Draining {
             let has_backlog = workload.consumer.backlog().next().is_some();
@@ -38,7 +33,7 @@ impl World {
         } else if self.rng.u8(..10) == 0 {
             workload.retry(&mut self.rng)
         } else {
-            workload.next_call(allows_streams, now, wall_ms, &mut self.rng)
+            workload.next_call(now, wall_ms, &mut self.rng)
         };
         match call {
             Some(call) => self.send_call(client, at, call),

@@ -81,29 +81,6 @@ impl Parameters {
         group.crashes_in_tasks = crashes && rng.u8(..4) == 0;
         // Some seeds raise the feature level under load.
         group.upgrade_at = ms(rng.u64(..4).saturating_sub(1) * 400);
-        // Later levels matter only to restores and backfills.
-        group.feature_level = level::STREAMS;
-        if rng.u8(..4) == 0 {
-            // Until the upgrade, ranges then prepare in sequence.
-            group.feature_level = level::PARALLEL_COMMIT;
-        }
-        if self.dynamodb.is_some_and(|table| !table.adds_stream) {
-            // The table cannot be created earlier.
-            group.feature_level = level::STREAMS;
-            group.upgrade_at = 0;
-        }
-        if self.restored_keys.is_some() {
-            // A restored store starts at this level.
-            group.feature_level = level::REPLICATED_RESTORE;
-            group.upgrade_at = 0;
-        }
-        if self
-            .dynamodb
-            .is_some_and(|table| table.adds_index || table.has_ttl)
-        {
-            // A backfill waits for this level.
-            group.feature_level = level::FENCES;
-        }
         group.slow_installs = disks;
         group.counts_snapshots = true;
         group.replays_replies = true;

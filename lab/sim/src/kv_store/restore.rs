@@ -84,9 +84,7 @@ impl World {
         let disk = &self.nodes[0].disk.raft;
         let mut import =
             Import::begin(&disk.store, &Machine, GROUP, level::LATEST, 0).expect(ACCEPTED);
-        import
-            .start_at_level(level::REPLICATED_RESTORE)
-            .expect(ACCEPTED);
+        import.start_at_level(level::MIN).expect(ACCEPTED);
         for (group, rows) in plan.finish("backup".into()) {
             import.write_group(group, rows).expect(ACCEPTED);
         }

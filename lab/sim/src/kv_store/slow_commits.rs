@@ -4,7 +4,7 @@ use bytes::Bytes;
 use fastrand::Rng;
 use quorate_kv_store_core::api::{ABSENT, Batch, Error, Operation, ReadLevel, Request, Response};
 use quorate_kv_store_core::keys::{Class, table_key};
-use quorate_kv_store_core::{level, placement};
+use quorate_kv_store_core::placement;
 
 use super::parameters::Parameters;
 use super::state::{KvStore, Requester, World};
@@ -43,7 +43,7 @@ fn keys(count: usize) -> Vec<Bytes> {
 
 impl World {
     /// Three members that have split the keys into one range each, with slow commits too.
-    fn with_slow_commits(ranges: usize, delay: Time, level: u32) -> Self {
+    fn with_slow_commits(ranges: usize, delay: Time) -> Self {
         let mut rng = Rng::with_seed(delay + ranges as u64);
         let parameters = Parameters {
             replication_factor: 3,
@@ -66,8 +66,7 @@ impl World {
             },
             ..Parameters::draw(&mut rng)
         };
-        let mut config = parameters.config();
-        config.group.as_mut().unwrap().feature_level = level;
+        let config = parameters.config();
         let mut world = Self::without_faults(KvStore::with(parameters), config, rng);
         let has_ranges = |world: &Self, ranges: usize| {
             let is_settled = world.placement().is_some_and(|it| {
@@ -250,7 +249,7 @@ impl World {
 }
 
 fn check_progress(ranges: usize, delay: Time) {
-    let mut world = World::with_slow_commits(ranges, delay, level::LATEST);
+    let mut world = World::with_slow_commits(ranges, delay);
     world.check_latency(ranges, delay);
     world.check_contention(ranges, delay);
     world.check_recovery(ranges, delay);
@@ -267,16 +266,5 @@ fn transactions_over_6_ranges_make_progress() {
 fn transactions_over_100_ranges_make_progress() {
     for delay in [50, 500] {
         check_progress(100, ms(delay));
-    }
-}
-
-/// Shows that the scenario is slow enough: ranges that prepare in sequence, without heartbeats,
-/// fail it even without contention.
-#[test]
-fn transactions_starve_at_the_first_feature_level() {
-    for (ranges, delay) in [(6, 500), (100, 50)] {
-        let mut world = World::with_slow_commits(ranges, ms(delay), 1);
-        let outcome = world.transact(1, Kind::Batch, keys(ranges));
-        assert!(matches!(outcome, Err(Error::Unavailable(_))), "{outcome:?}");
     }
 }

@@ -1,7 +1,6 @@
 //! Derives the harness's configuration and the weighted faults from a seed's parameters.
 
-use quorate_raft_cluster_core::KeyValue;
-
+use super::machine::WithoutHistory;
 use super::parameters::{CATCH_UP_MS, MAX_CLOCK_SPEED, Parameters};
 use super::state::{Raft, World};
 use crate::harness::{Config, GroupConfig, Nemesis};
@@ -61,7 +60,7 @@ impl Parameters {
                 replays_replies: true,
                 batch_delay: self.batch_delay,
                 delays_commit_notices: true,
-                ..GroupConfig::new(self.nodes, KeyValue)
+                ..GroupConfig::new(self.nodes, WithoutHistory)
             }),
             recovery_timeout: ms(15_000),
             description: format!("{self:?}"),

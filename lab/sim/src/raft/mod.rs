@@ -24,6 +24,7 @@ mod counters;
 mod gray_failure;
 mod kind;
 mod liveness;
+mod machine;
 mod nemesis;
 mod observer;
 mod oracle;

@@ -108,7 +108,6 @@ impl Kind for Mvcc {
         let nodes = if rng.u8(..3) == 0 { 1 } else { 3 };
         let group = GroupConfig {
             feature_level: BOUNDED_DELETE_LEVEL,
-            upgrade_levels: 2,
             upgrade_at: if rng.u8(..4) == 0 { ms(400) } else { 0 },
             machine: kind.machine.clone(),
             network: FaultRates::draw(rng, 20, 20, 20),

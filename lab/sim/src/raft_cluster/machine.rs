@@ -86,6 +86,10 @@ impl StateMachine for ObservedMachine {
         KeyValue.required_level(command)
     }
 
+    fn min_level(&self) -> u32 {
+        KeyValue.min_level()
+    }
+
     fn needs_space(&self, command: &Bytes) -> bool {
         KeyValue.needs_space(command)
     }

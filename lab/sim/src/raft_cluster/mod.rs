@@ -1,4 +1,4 @@
-//! Simulates RaftCluster's multi-version store: the upgrade to it, transactions, past reads,
+//! Simulates RaftCluster's multi-version store: transactions, past reads,
 //! compaction, leases, watches and hash checks. The `raft` simulation covers consensus itself.
 
 mod client;

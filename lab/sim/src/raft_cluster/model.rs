@@ -25,8 +25,6 @@ pub(super) struct Model {
     pub keys: Keys,
     /// When each revision was first applied.
     pub revision_times: Vec<Time>,
-    /// The last revision before the upgrade, up to which no history is stored.
-    pub upgrade_revision: u64,
     pub compacted: u64,
     /// The compacted and the latest revision after each command, by log index.
     readable: BTreeMap<u64, (u64, u64)>,
@@ -76,15 +74,15 @@ impl Model {
             entry.clock_ms
         );
         self.clock_ms = entry.clock_ms;
+        assert!(
+            entry.level >= MVCC_LEVEL,
+            "a command precedes the minimum feature level"
+        );
         let first_event = self.keys.events.len();
         let command = applied.command.clone();
         if Command::is_encoded_in(&command) {
             self.apply_batch(Command::decode(command).expect("it decodes"), entry);
         } else {
-            assert!(
-                entry.level >= MVCC_LEVEL,
-                "a command precedes its feature level"
-            );
             let op = Proposal::from_bytes(command)
                 .ok()
                 .and_then(|it| it.op)
@@ -129,9 +127,6 @@ impl Model {
         }
         self.compact_for_space(&entry.changes);
         let revision = self.keys.revision();
-        if entry.level < MVCC_LEVEL {
-            (self.compacted, self.upgrade_revision) = (revision, revision);
-        }
         self.revision_times.resize(revision as usize + 1, now);
         self.readable
             .insert(applied.index, (self.compacted, revision));

@@ -74,10 +74,7 @@ impl World {
                     }
                     Err(Compacted(revision)) => {
                         // The events of the compacted revision itself remain.
-                        let (compacted, latest) = self.readable(at);
-                        let unavailable = compacted
-                            .saturating_sub(1)
-                            .max(self.kind.model.upgrade_revision.min(latest));
+                        let unavailable = self.readable(at).0.saturating_sub(1);
                         assert!(
                             after < revision && revision == unavailable,
                             "watch: revision {after} is not compacted"

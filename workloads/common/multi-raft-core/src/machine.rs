@@ -28,7 +28,7 @@ pub trait StateMachine: Debug + Send + Sync + 'static {
     /// The lowest feature level that this build serves: the newest level of the previous release.
     ///
     /// A group below it, whether new, restored or upgraded, raises its level through the log. Until a
-    /// member has applied the raise, it is not ready, refuses writes with [`Refused::NoLeader`] and
+    /// member has applied the raise, it is not ready, refuses writes with [`Refused::TooNew`] and
     /// holds linearizable reads. A [`crate::metadata::Controller`] never sees a lower level, and
     /// learns of no leader until then.
     ///

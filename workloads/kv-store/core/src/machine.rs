@@ -4,6 +4,7 @@ use bytes::Bytes;
 use quorate_multi_raft_core::{StateMachine, Txn, metadata};
 use quorate_store::StateError;
 
+use crate::level;
 use crate::placement::MetadataMachine;
 use crate::range::RangeMachine;
 
@@ -30,6 +31,10 @@ impl StateMachine for Machine {
         RangeMachine
             .required_level(command)
             .or_else(|error| MetadataMachine.required_level(command).or(Err(error)))
+    }
+
+    fn min_level(&self) -> u32 {
+        level::MIN
     }
 
     /// A metadata command does not decode as a range's, and passes.

@@ -10,7 +10,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_kv_store_core::api::{ABSENT, Operation, ReadLevel, Version};
 use quorate_kv_store_core::keys::successor;
-use quorate_kv_store_core::level;
 
 use crate::config::Config;
 use crate::error::{Error, Result};
@@ -153,20 +152,7 @@ impl Catalog {
         })
     }
 
-    async fn check_level(&self, table: &Table) -> Result<()> {
-        if table.has_extended_definition() {
-            self.store
-                .require_level(level::STREAMS, "This table definition")
-                .await?;
-        }
-        Ok(())
-    }
-
     pub async fn create(&self, table: &Table) -> Result<()> {
-        self.check_level(table).await?;
-        if table.stream.is_some() {
-            self.store.require_level(level::STREAMS, "Streams").await?;
-        }
         for _ in 0..MAX_ATTEMPTS {
             let (None, version) = self.read(&table.name, ReadLevel::Strong).await? else {
                 return Err(Error::new(
@@ -223,11 +209,7 @@ impl Catalog {
             };
             let stream = table.open_stream().cloned();
             let mut operations = change(&mut table)?;
-            self.check_level(&table).await?;
             let has_new_stream = stream.is_none() && table.open_stream().is_some();
-            if has_new_stream {
-                self.store.require_level(level::STREAMS, "Streams").await?;
-            }
             let now_ms = self.runtime.wall_ms();
             operations.extend(registry::on_change(stream.as_ref(), &table, now_ms));
             operations.push(write(&table, now_ms).when(version));

@@ -56,7 +56,7 @@ struct Job {
     cursor: Vec<u8>,
     counted: Statistics,
     /// Where a backfill continues to check the entries of new indexes. `None` once it has moved on
-    /// to the items. Release 0.5 ignores the field.
+    /// to the items.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     entry_cursor: Option<Vec<u8>>,
 }

@@ -38,7 +38,7 @@ pub(crate) fn prepare(
     let version = SystemTime::UNIX_EPOCH.elapsed()?.as_micros().try_into()?;
     let mut plan = RestorePlan::new(range_bytes, version);
     backup.read(|records| Ok(plan.check(records)?))?;
-    import.start_at_level(level::REPLICATED_RESTORE)?;
+    import.start_at_level(level::MIN)?;
     for (group, rows) in plan.finish(backup.identity()) {
         import.write_group(group, rows)?;
     }

@@ -8,7 +8,8 @@ use quorate_store::StateError;
 use crate::layout::HEADER;
 use crate::table::{Rows, Table, corrupt, save};
 
-/// The feature level that adds history, leases and etcd's commands.
+/// The feature level that adds history, leases and etcd's commands. It is the minimum: lower
+/// levels occur only in old entries, rows and backups.
 pub const MVCC_LEVEL: u32 = 2;
 /// The feature level from which [`crate::Limits::max_delete_cost`] limits every revision.
 pub const BOUNDED_DELETE_LEVEL: u32 = 3;

@@ -49,6 +49,10 @@ impl StateMachine for KeyValue {
         })
     }
 
+    fn min_level(&self) -> u32 {
+        MVCC_LEVEL
+    }
+
     fn needs_space(&self, command: &Bytes) -> bool {
         match decode(command.clone()) {
             Ok(Decoded::Batch(command)) => command.needs_space(),

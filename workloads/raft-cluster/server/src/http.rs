@@ -100,7 +100,7 @@ impl<G: GroupAccess> Api<G> {
         if !matches!(reply, Reply::Refused(Refused::TooNew { .. })) {
             return reply;
         }
-        // A restarted or lagging member may not have applied the entry that raised the level.
+        // A new or lagging member may not have applied the entry that raised the level.
         match self.group.request(Request::Read).await {
             Reply::Ready => self.group.request(request).await,
             _ => Reply::Refused(Refused::NoLeader { hint: None }),

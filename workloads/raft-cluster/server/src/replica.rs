@@ -131,6 +131,10 @@ impl StateMachine for Replica {
         KeyValue.required_level(command)
     }
 
+    fn min_level(&self) -> u32 {
+        KeyValue.min_level()
+    }
+
     fn needs_space(&self, command: &Bytes) -> bool {
         KeyValue.needs_space(command)
     }

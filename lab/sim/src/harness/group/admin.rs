@@ -46,7 +46,7 @@ impl<K: Kind> World<K> {
         let is_upgrading = now < group.config.upgrade_at;
         let (members, level) = (
             group.config.voters(),
-            group.config.feature_level - u32::from(is_upgrading) * group.config.upgrade_levels,
+            group.config.feature_level - u32::from(is_upgrading),
         );
         let step = match group.led_term {
             0 => self.bootstrap_step(),

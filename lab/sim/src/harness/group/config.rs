@@ -17,10 +17,8 @@ pub struct GroupConfig {
     pub machine: Arc<dyn StateMachine>,
     /// The members' feature level.
     pub feature_level: u32,
-    /// Until this time the group stays at a lower level, as during a rolling upgrade.
+    /// Until this time the group stays one level lower, as during a rolling upgrade.
     pub upgrade_at: Time,
-    /// How many levels that upgrade adds.
-    pub upgrade_levels: u32,
     /// The fault rates of Raft messages.
     pub network: FaultRates,
     /// Whether the harness bootstraps the group, makes all members voters and raises the feature level.
@@ -55,7 +53,6 @@ impl GroupConfig {
             machine: Arc::new(machine),
             feature_level: quorate_multi_raft_core::FIRST_LEVEL,
             upgrade_at: 0,
-            upgrade_levels: 1,
             network: FaultRates::default(),
             is_managed: true,
             crashes_in_tasks: false,

@@ -107,18 +107,12 @@ impl Workload {
     }
 
     /// Draws a client's next call, if there is one to make.
-    pub fn next_call(
-        &mut self,
-        allows_streams: bool,
-        now: Time,
-        wall_ms: u64,
-        rng: &mut Rng,
-    ) -> Option<Call> {
+    pub fn next_call(&mut self, now: Time, wall_ms: u64, rng: &mut Rng) -> Option<Call> {
         let Some(definition) = self.table.definition else {
-            return self.define(allows_streams);
+            return self.define();
         };
         if rng.u8(..8) == 0
-            && let Some(call) = self.define(allows_streams)
+            && let Some(call) = self.define()
         {
             return Some(call);
         }
@@ -143,7 +137,7 @@ impl Workload {
     }
 
     /// Creates the table, or adds something that it lacks.
-    fn define(&self, allows_streams: bool) -> Option<Call> {
+    fn define(&self) -> Option<Call> {
         if (self.calls.values()).any(|it| matches!(it.purpose, Purpose::Define)) {
             return None;
         }
@@ -163,7 +157,6 @@ impl Workload {
         let stream = json!({ "StreamEnabled": true, "StreamViewType": "NEW_AND_OLD_IMAGES" });
         let mut body = json!({ "TableName": TABLE });
         let operation = match self.table.definition {
-            None if !allows_streams && !settings.adds_stream => return None,
             None => {
                 body["BillingMode"] = "PAY_PER_REQUEST".into();
                 body["KeySchema"] = hash_key("p");
@@ -182,7 +175,7 @@ impl Workload {
                 body["GlobalSecondaryIndexUpdates"] = json!([{ "Create": index }]);
                 "UpdateTable"
             }
-            Some(table) if !table.has_stream && allows_streams => {
+            Some(table) if !table.has_stream => {
                 body["StreamSpecification"] = stream;
                 "UpdateTable"
             }

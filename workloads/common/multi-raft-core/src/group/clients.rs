@@ -182,9 +182,9 @@ impl Group {
 
     /// Has the state machine validate a write, and records the required feature level in the command.
     fn checked(&self, mut body: Body, ctx: &StepContext<'_>) -> Result<Body, Refused> {
-        if matches!(body, Body::Write { .. }) && self.level < ctx.shared.min_level {
-            // The raise is under way, so the client retries as it does during an election.
-            return Err(self.no_leader());
+        let (needed, level) = (ctx.shared.min_level, self.level);
+        if matches!(body, Body::Write { .. }) && level < needed {
+            return Err(Refused::TooNew { needed, level });
         }
         if let Body::Write { command, level, .. } = &mut body
             && let Some(machine) = &ctx.shared.machine

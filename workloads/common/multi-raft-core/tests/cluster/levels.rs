@@ -139,7 +139,7 @@ fn a_group_below_the_minimum_level_serves_only_after_the_raise() {
         net.start(name);
     }
     let write = net.write("a", None, "add x 1");
-    assert!(matches!(write, Reply::Refused(Refused::NoLeader { .. })));
+    assert!(matches!(write, Reply::Refused(Refused::TooNew { .. })));
     net.until("all members to be ready", |net| {
         ["a", "b", "c"].into_iter().all(|name| {
             let is_ready = net.groups(name).ready();

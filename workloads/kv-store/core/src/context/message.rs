@@ -47,7 +47,7 @@ pub(crate) struct Heartbeat {
     pub address: String,
     #[prost(string, tag = "3")]
     pub zone: String,
-    /// The sender's transactions, latch owners and backups, in ascending order (feature level 2).
+    /// The sender's transactions, latch owners and backups, in ascending order.
     #[prost(fixed64, repeated, tag = "4")]
     pub running: Vec<u64>,
 }

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_multi_raft_core::{FIRST_LEVEL, GroupId, Request as RaftRequest};
+use quorate_multi_raft_core::{GroupId, Request as RaftRequest};
 use quorate_raft::{MemberAddress, MemberId, Now};
 use quorate_store::StateStore;
 
@@ -138,7 +138,7 @@ impl Context {
             is_degraded: false,
             address: config.address,
             zone: config.zone,
-            level: FIRST_LEVEL,
+            level: crate::level::MIN,
             running: Vec::new(),
             stats: Stats::default(),
             trace: Bytes::new(),

@@ -10,7 +10,6 @@ use crate::api::LatchId;
 use crate::context::io::Effect;
 use crate::context::message::{Failure, Message, RangeRequest, RangeResponse};
 use crate::context::{Context, Token};
-use crate::level;
 use crate::range::{Descriptor, Op, Outcome, Prepare, RangeView, Response};
 
 pub(super) struct Job {
@@ -139,10 +138,7 @@ impl RangeRequest {
         let Some(Op::Prepare(Prepare { batch, .. })) = &self.request.op else {
             return None;
         };
-        // Before that level, keys are locked in order and need no latches.
-        let owner = batch
-            .latch
-            .filter(|_| ctx.level >= level::PARALLEL_COMMIT)?;
+        let owner = batch.latch?;
         let range = self.local_range(ctx)?;
         let keys = batch.operations.iter().map(|op| &op.key);
         keys.take_while(|key| range.contains(key))

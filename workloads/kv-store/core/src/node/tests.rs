@@ -275,7 +275,6 @@ fn a_prepare_waits_for_an_intent_only_while_it_holds_the_latch() {
         (owner, Op::Prepare(prepare))
     };
     let mut leader = Leader::new(config());
-    leader.ctx.level = crate::level::PARALLEL_COMMIT;
     leader.call([latched(1)]);
     leader.call([latched(2)]);
     leader.wait(50);

@@ -186,10 +186,11 @@ impl StateMachine for MetadataMachine {
     }
 
     fn required_level(&self, command: &Bytes) -> Result<u32, StateError> {
-        Ok(match Command::from_bytes(command.clone())? {
-            Command::FinishRestore(()) => level::REPLICATED_RESTORE,
-            _ => FIRST_LEVEL,
-        })
+        Command::from_bytes(command.clone()).map(|_| FIRST_LEVEL)
+    }
+
+    fn min_level(&self) -> u32 {
+        level::MIN
     }
 
     /// The metadata is small, and adding members depends on it.
@@ -237,5 +238,5 @@ pub(crate) fn restoring_metadata(backup: String, next_range_id: GroupId) -> Vec<
 /// The request to the metadata group that lets the members serve. The last range must be complete.
 pub fn finish_restore() -> Request {
     let command = Command::FinishRestore(()).into_bytes();
-    proposal(level::REPLICATED_RESTORE, command)
+    proposal(level::MIN, command)
 }

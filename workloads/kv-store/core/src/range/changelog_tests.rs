@@ -1,7 +1,6 @@
-//! Tests of changelogs in ranges: retention, merges, restores and levels.
+//! Tests of changelogs in ranges: retention, merges and restores.
 
 use bytes::Bytes;
-use quorate_multi_raft_core::StateMachine;
 
 use super::layout::Space;
 use super::read::EXPORT_PAGE_ITEMS;
@@ -10,7 +9,7 @@ use super::*;
 use crate::api::{Operation, Page};
 use crate::backup::Export;
 use crate::changelog::{Changelog, LogPage, Position, Trimmed};
-use crate::{keys, level};
+use crate::keys;
 
 fn log() -> Changelog {
     Changelog::new(7, 1)
@@ -189,15 +188,6 @@ fn a_backup_page_that_ends_at_the_head_waits_for_a_prepared_append() {
     ranges.write(log().seal(None));
     let first_page = begin_backup(&ranges).request().unwrap();
     assert!(matches!(ranges.call(first_page), Outcome::Locked(_)));
-}
-
-#[test]
-fn an_append_needs_the_feature_level_of_streams() {
-    let command = Command::single(Op::Write(batch([append(2_000)])), 0);
-    assert_eq!(
-        RangeMachine.required_level(&command).unwrap(),
-        level::STREAMS
-    );
 }
 
 #[test]

@@ -49,16 +49,15 @@ impl StateMachine for RangeMachine {
 
     fn required_level(&self, command: &Bytes) -> Result<u32> {
         let requests = decode_command(command.clone())?.requests;
-        let restores = |request: &Request| matches!(request.op, Some(Op::Restore(_)));
         Ok(if requests.iter().any(has_fence) {
             level::FENCES
-        } else if requests.iter().any(restores) {
-            level::REPLICATED_RESTORE
-        } else if requests.iter().any(writes_changelog) {
-            level::STREAMS
         } else {
             FIRST_LEVEL
         })
+    }
+
+    fn min_level(&self) -> u32 {
+        level::MIN
     }
 
     /// The largest request stands for the command.
@@ -128,17 +127,6 @@ fn has_fence(request: &Request) -> bool {
         Some(Op::Merge(merge)) => merge.state.fence > 0,
         op => matches!(op, Some(Op::Fence(_))),
     }
-}
-
-/// An older replica would store an append as an ordinary put.
-fn writes_changelog(request: &Request) -> bool {
-    let Some(Op::Write(batch) | Op::Prepare(Prepare { batch, .. })) = &request.op else {
-        return false;
-    };
-    batch
-        .operations
-        .iter()
-        .any(|op| keys::is_in_changelog(&op.key))
 }
 
 fn decode_command(bytes: Bytes) -> Result<Command> {

@@ -100,14 +100,13 @@ pub enum Op {
     #[prost(message, tag = "20")]
     Seal(Descriptor),
     /// Takes or releases the latches of the leading keys that the range holds. Returns their
-    /// `Count`, or `Locked` at the first that another owner has (feature level 2).
+    /// `Count`, or `Locked` at the first that another owner has.
     #[prost(message, tag = "21")]
     Latch(Latch),
-    /// Goes to the last range. Returns `Restoring`, or `Done` if the restore is complete (feature
-    /// level 4).
+    /// Goes to the last range. Returns `Restoring`, or `Done` if the restore is complete.
     #[prost(message, tag = "22")]
     Restore(RestoreBatch),
-    /// Measures the span's records up to the range's bound. Returns `Size` (feature level 4).
+    /// Measures the span's records up to the range's bound. Returns `Size`.
     #[prost(message, tag = "23")]
     Measure(Span),
     /// Raises the fence of this key's range. Returns `Fenced` (feature level 5).
@@ -147,13 +146,14 @@ pub struct Get {
     /// Whether the read may skip the ReadIndex round, and fall back to a follower.
     #[prost(bool, tag = "2")]
     pub allow_stale: bool,
-    /// Takes the latch of the only key first.
+    /// Takes the latch of the only key first. A member of release 0.6.0 sends this until it has
+    /// learned the store's feature level.
     #[prost(fixed64, optional, tag = "3")]
     pub latch: Option<LatchId>,
     /// Whether the reader has locked the keys, so that pending writes cannot be folded.
     #[prost(bool, tag = "4")]
     pub holds_locks: bool,
-    /// Above this total of keys and values, the result is `TooLarge`. Older members ignore it.
+    /// Above this total of keys and values, the result is `TooLarge`.
     #[prost(uint64, optional, tag = "5")]
     pub max_response_bytes: Option<u64>,
 }

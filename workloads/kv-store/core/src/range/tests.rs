@@ -431,10 +431,7 @@ fn fences_wait_for_their_feature_level() {
 
 #[test]
 fn a_large_transaction_is_resolved_in_steps_once_all_replicas_do_that() {
-    for (level, expected) in [
-        (crate::level::REPLICATED_RESTORE, 10),
-        (crate::level::STEPWISE_RESOLVE, 4),
-    ] {
+    for (level, expected) in [(crate::level::MIN, 10), (crate::level::STEPWISE_RESOLVE, 4)] {
         let ranges = TestRanges::split_at(&[]);
         let large =
             |letter: &str| batch((0..10).map(|it| put(&it.to_string(), letter.repeat(600_000))));

@@ -15,7 +15,6 @@ use super::resolver::Resolution;
 use super::two_phase_commit::{Goal, Transaction};
 use crate::api::{Error, LatchId, MAX_BATCH_BYTES, Page, ReadLevel, Request, Response};
 use crate::context::{Context, Token};
-use crate::level;
 use crate::range::{self, Get, Op, Outcome, Unlatch};
 
 /// How many request timeouts a client may take until its next request. A write reads its items
@@ -251,16 +250,14 @@ impl Coordinator {
     /// Lists what this member runs, and starts the maintenance that is due.
     pub fn tick(&mut self, ctx: &mut Context) -> Result<(), StateError> {
         self.leases.retain(|_, until| ctx.now < *until);
-        if ctx.level >= level::PARALLEL_COMMIT {
-            let transactions = self.transactions.values().flat_map(|it| it.1.owners());
-            let running: BTreeSet<_> = transactions
-                .chain(self.resolutions.values().filter_map(Resolution::owner))
-                .chain(self.leases.keys().copied())
-                .collect();
-            // Most transactions end within a tick, and need no room in the heartbeats.
-            ctx.running = running.intersection(&self.was_running).copied().collect();
-            self.was_running = running;
-        }
+        let transactions = self.transactions.values().flat_map(|it| it.1.owners());
+        let running: BTreeSet<_> = transactions
+            .chain(self.resolutions.values().filter_map(Resolution::owner))
+            .chain(self.leases.keys().copied())
+            .collect();
+        // Most transactions end within a tick, and need no room in the heartbeats.
+        ctx.running = running.intersection(&self.was_running).copied().collect();
+        self.was_running = running;
         for job in self.maintenance.tick(ctx)? {
             match job {
                 Job::Write(group, op) => self.call(op, Caller::Maintenance(group), ctx),

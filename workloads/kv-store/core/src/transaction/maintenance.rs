@@ -10,7 +10,6 @@ use quorate_store::StateError;
 use super::config::Config;
 use super::resolver::Resolution;
 use crate::context::Context;
-use crate::level;
 use crate::range::{BackupPosition, Op, RangeView, TransactionId};
 
 /// An idle range is checked at doubling delays, up to this many maintenance intervals. Checks never
@@ -155,13 +154,8 @@ impl LedRange {
         for (id, record) in view.transactions()? {
             let keys = record.keys;
             let mut since = earlier.get(&id).copied().unwrap_or(now);
-            let mut timeout =
+            let timeout =
                 config.transaction_timeout + config.request_timeout * record.extra_timeouts;
-            if ctx.level < level::PARALLEL_COMMIT {
-                // Ranges prepare in sequence, and no heartbeat shows that they still do.
-                let extension = config.transaction_timeout / 50 * keys.len() as u32;
-                timeout += extension.min(config.request_timeout);
-            }
             if now - since >= timeout && !ctx.is_running(id.nonce) {
                 since = now;
                 jobs.push(Job::Recover(

@@ -10,11 +10,7 @@ use bytes::Bytes;
 use super::fan_out::{FanOut, Span};
 use crate::api::Error;
 use crate::context::Context;
-use crate::level;
 use crate::range::{Entry, Get, Op, Outcome};
-
-/// Bounds the memory while some members may ignore [`Get::max_response_bytes`].
-const MAX_UNBOUNDED_IN_FLIGHT: usize = 16;
 
 #[derive(Debug)]
 pub(super) struct ParallelGet {
@@ -50,9 +46,7 @@ impl ParallelGet {
     }
 
     pub fn next_request(&mut self, keys: &[Bytes], ctx: &Context) -> Option<(Span, Op)> {
-        let is_at_limit = ctx.level < level::PARALLEL_COMMIT
-            && self.fan_out.in_flight() >= MAX_UNBOUNDED_IN_FLIGHT;
-        if is_at_limit || self.met_frozen_range {
+        if self.met_frozen_range {
             return None;
         }
         let span = self.fan_out.next(keys, ctx)?;

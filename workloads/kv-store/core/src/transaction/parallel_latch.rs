@@ -10,14 +10,11 @@ use bytes::Bytes;
 use super::fan_out::{FanOut, Span};
 use crate::api::{Error, LatchId};
 use crate::context::Context;
-use crate::level;
-use crate::range::{Get, Latch, LatchMode, Op, Outcome};
+use crate::range::{Latch, LatchMode, Op, Outcome};
 
 #[derive(Debug)]
 pub(super) struct ParallelLatch {
     owner: LatchId,
-    /// Whether all members know [`Op::Latch`]. Otherwise each key is latched by a read, in order.
-    is_parallel: bool,
     mode: LatchMode,
     fan_out: FanOut,
     /// The position of the lowest key that another owner holds, or the number of keys.
@@ -26,26 +23,13 @@ pub(super) struct ParallelLatch {
 }
 
 impl ParallelLatch {
-    pub fn new(owner: LatchId, keys: &[Bytes], ctx: &Context) -> Self {
-        let mut latch = Self {
+    pub fn new(owner: LatchId, keys: &[Bytes]) -> Self {
+        Self {
             owner,
-            is_parallel: ctx.level >= level::PARALLEL_COMMIT,
             mode: LatchMode::Try,
-            fan_out: FanOut::new(0..0),
-            conflict: 0,
+            fan_out: FanOut::new(0..keys.len()),
+            conflict: keys.len(),
             error: None,
-        };
-        latch.begin_round(0, keys);
-        latch
-    }
-
-    fn begin_round(&mut self, held: usize, keys: &[Bytes]) {
-        if self.is_parallel {
-            self.conflict = keys.len();
-            self.enter(LatchMode::Try, held..keys.len());
-        } else {
-            self.conflict = held;
-            self.enter(LatchMode::Wait, held..held + 1);
         }
     }
 
@@ -59,20 +43,11 @@ impl ParallelLatch {
             return None;
         }
         let span = self.fan_out.next(keys, ctx)?;
-        let keys = keys[span.clone()].to_vec();
-        let op = if self.is_parallel {
-            Op::Latch(Latch {
-                keys,
-                owner: self.owner,
-                mode: self.mode.into(),
-            })
-        } else {
-            Op::Get(Get {
-                keys,
-                latch: Some(self.owner),
-                ..Get::default()
-            })
-        };
+        let op = Op::Latch(Latch {
+            keys: keys[span.clone()].to_vec(),
+            owner: self.owner,
+            mode: self.mode.into(),
+        });
         Some((span, op))
     }
 
@@ -89,7 +64,6 @@ impl ParallelLatch {
             Ok(Outcome::Count(count)) => {
                 self.fan_out.requeue(span.start + count as usize..span.end)
             }
-            Ok(Outcome::Entries(_)) if !self.is_parallel => {}
             Ok(Outcome::Locked(key)) => {
                 self.conflict = self.conflict.min(keys.partition_point(|it| *it < key))
             }
@@ -110,7 +84,10 @@ impl ParallelLatch {
                 self.enter(LatchMode::Wait, self.conflict..above.start)
             }
             LatchMode::Wait if above.is_empty() => return Ok(true),
-            LatchMode::Wait => self.begin_round(above.start, keys),
+            LatchMode::Wait => {
+                self.conflict = keys.len();
+                self.enter(LatchMode::Try, above);
+            }
         }
         Ok(false)
     }

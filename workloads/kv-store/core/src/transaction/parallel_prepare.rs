@@ -1,8 +1,7 @@
 //! The first phase of two-phase commit: one attempt to lock all keys.
 //!
 //! The first request goes alone, because it creates the transaction record, and an intent without
-//! a record counts as aborted. The others go at once if the transaction holds its latches, and
-//! otherwise in key order.
+//! a record counts as aborted. The others go at once, since the transaction holds its latches.
 
 use bytes::Bytes;
 use prost::Message;
@@ -15,7 +14,6 @@ use crate::range::{Commit, Op, Outcome, Prepare, TransactionId};
 
 #[derive(Debug)]
 pub(super) struct ParallelPrepare {
-    pub is_parallel: bool,
     /// How many leading keys cover all that may be locked.
     pub reached: usize,
     fan_out: FanOut,
@@ -43,9 +41,8 @@ fn encoded_len(batch: &Batch, span: Span) -> usize {
 }
 
 impl ParallelPrepare {
-    pub fn new(keys: &[Bytes], is_parallel: bool) -> Self {
+    pub fn new(keys: &[Bytes]) -> Self {
         Self {
-            is_parallel,
             reached: 0,
             fan_out: FanOut::new(0..keys.len()),
             bytes_in_flight: 0,
@@ -62,9 +59,7 @@ impl ParallelPrepare {
         config: &Config,
         ctx: &Context,
     ) -> Option<(Span, Op)> {
-        let may_overlap = self.is_parallel
-            && self.reached > 0
-            && self.bytes_in_flight < config.max_bytes_in_flight;
+        let may_overlap = self.reached > 0 && self.bytes_in_flight < config.max_bytes_in_flight;
         if self.failure.is_some() || (self.fan_out.in_flight() > 0 && !may_overlap) {
             return None;
         }

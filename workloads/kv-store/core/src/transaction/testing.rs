@@ -4,39 +4,34 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use quorate_raft::MemberId;
 
 use super::{Config, Coordinator};
-use crate::api::{Error, Request, Response};
+use crate::api::{Error, LatchId, Request, Response};
 use crate::context::{Action, Context, Effect, LocalReplica, Time, Token};
-use crate::level;
 use crate::node;
 use crate::range::layout::Space;
 use crate::range::testing::{TestRanges, put};
-use crate::range::{self, Op, Outcome, RequestIds};
+use crate::range::{self, Latch, LatchMode, Op, Outcome, RequestIds};
 
 pub const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
 
-/// A coordinator that leads all ranges. The test delivers its calls.
+/// A coordinator that leads all ranges. The test delivers its calls, except those for latches.
 pub struct Fixture {
     pub ranges: TestRanges,
     pub coordinator: Coordinator,
     pub ctx: Context,
     ids: RequestIds,
+    latches: BTreeMap<Bytes, LatchId>,
+    /// The requests that wait for a latch.
+    pub waiting: Vec<(Token, Latch)>,
     pub calls: Vec<(Token, range::Request)>,
     pub delivered: Vec<range::Request>,
     pub replies: BTreeMap<Token, Result<Response, Error>>,
 }
 
 impl Fixture {
-    /// At the latest feature level. Every latch is free, and its request is not in `calls`.
-    pub fn parallel() -> Self {
-        let mut fixture = Self::new();
-        fixture.ctx.level = level::LATEST;
-        fixture
-    }
-
-    /// At the first feature level.
     pub fn new() -> Self {
         let ranges = TestRanges::split_at(&["b", "d"]);
         for name in NAMES {
@@ -56,6 +51,8 @@ impl Fixture {
             ranges,
             coordinator: Coordinator::new(Config::default()),
             ids: RequestIds::new(1),
+            latches: BTreeMap::new(),
+            waiting: Vec::new(),
             calls: Vec::new(),
             delivered: Vec::new(),
             replies: BTreeMap::new(),
@@ -72,30 +69,68 @@ impl Fixture {
     }
 
     fn take_actions(&mut self) {
-        while let Some(action) = self.ctx.actions.pop_front() {
-            match action {
-                Action::Call(
-                    caller,
-                    range::Request {
-                        op: Some(Op::Latch(latch)),
-                        ..
-                    },
-                ) => {
-                    let granted = Outcome::Count(latch.keys.len() as u32).into();
-                    self.coordinator
-                        .on_call_result(caller.token, Ok(granted), &mut self.ctx)
-                        .unwrap();
+        loop {
+            match self.ctx.actions.pop_front() {
+                Some(Action::Call(caller, request)) => self.call(caller.token, request),
+                Some(Action::Effect(Effect::Reply { token, result })) => {
+                    assert!(self.replies.insert(token, result).is_none());
                 }
-                Action::Call(caller, mut request) => {
-                    request.id = request.needs_id().then(|| self.ids.begin());
-                    self.calls.push((caller.token, request));
+                Some(other) => panic!("{other:?}"),
+                None => {
+                    let is_free = |it: &(Token, Latch)| !self.latches.contains_key(&it.1.keys[0]);
+                    let Some(first) = self.waiting.iter().position(is_free) else {
+                        return;
+                    };
+                    let (token, latch) = self.waiting.remove(first);
+                    self.latch(token, latch);
                 }
-                Action::Effect(Effect::Reply { token, result }) => {
-                    assert!(self.replies.insert(token, result).is_none())
-                }
-                other => panic!("{other:?}"),
             }
         }
+    }
+
+    fn call(&mut self, token: Token, mut request: range::Request) {
+        match request.op {
+            Some(Op::Latch(latch)) => self.latch(token, latch),
+            Some(Op::Unlatch(unlatch)) => {
+                self.release(&unlatch.key, unlatch.latch);
+                self.respond(token, Outcome::Done(()));
+            }
+            _ => {
+                request.id = request.needs_id().then(|| self.ids.begin());
+                self.calls.push((token, request));
+            }
+        }
+    }
+
+    /// Latches exclude each other as in a range's leader. Otherwise parallel prepares would deadlock.
+    fn latch(&mut self, token: Token, latch: Latch) {
+        let (owner, mode) = (latch.owner, latch.mode());
+        let mut taken = None;
+        for key in &latch.keys {
+            if mode == LatchMode::Release {
+                self.release(key, owner);
+            } else if *self.latches.entry(key.clone()).or_insert(owner) != owner {
+                taken = Some(key.clone());
+                break;
+            }
+        }
+        match taken {
+            None => self.respond(token, Outcome::Count(latch.keys.len() as u32)),
+            Some(_) if mode == LatchMode::Wait => self.waiting.push((token, latch)),
+            Some(key) => self.respond(token, Outcome::Locked(key)),
+        }
+    }
+
+    fn release(&mut self, key: &Bytes, owner: LatchId) {
+        if self.latches.get(key) == Some(&owner) {
+            self.latches.remove(key);
+        }
+    }
+
+    fn respond(&mut self, token: Token, outcome: Outcome) {
+        self.coordinator
+            .on_call_result(token, Ok(outcome.into()), &mut self.ctx)
+            .unwrap();
     }
 
     pub fn deliver(&mut self, index: usize) {
@@ -109,6 +144,15 @@ impl Fixture {
         let (token, request) = self.calls.remove(index);
         if let Some(id) = request.id {
             self.ids.finish(id);
+        }
+        if let Some(Op::Prepare(prepare)) = &request.op
+            && let Some(owner) = prepare.batch.latch
+            && let Ok(response) = &result
+            && let Some(Outcome::Prepared(prepared)) = &response.outcome
+        {
+            for operation in &prepare.batch.operations[..prepared.count as usize] {
+                self.release(&operation.key, owner);
+            }
         }
         self.delivered.push(request);
         self.coordinator
@@ -156,6 +200,8 @@ impl Fixture {
 
     pub fn restart(&mut self) {
         self.coordinator = Coordinator::new(Config::default());
+        self.latches.clear();
+        self.waiting.clear();
         self.ids = RequestIds::new(self.ctx.rng.u64(..));
         self.delivered
             .extend(self.calls.drain(..).map(|(_, request)| request));
@@ -170,6 +216,7 @@ impl Fixture {
 
     pub fn assert_finished(&self) {
         assert!(self.coordinator.is_idle(), "{:?}", self.calls);
+        assert!(self.latches.is_empty(), "{:?}", self.latches);
         assert_eq!(
             [Space::Intent, Space::Transaction].map(|it| self.ranges.count(it)),
             [0, 0]

@@ -1,6 +1,7 @@
 use std::time::Duration;
 
 use super::testing::{Fixture, NAMES};
+use super::{Config, Coordinator};
 use crate::api::{ABSENT, Error, Operation, ReadLevel, Request, Response, Scan, Stamp};
 use crate::backup::Export;
 use crate::context::Token;
@@ -12,14 +13,11 @@ fn set_all(value: i64) -> Request {
     Request::Batch(batch(NAMES.map(|name| put(name, value))))
 }
 
-fn at_both_levels(steps: usize) -> [(usize, Fixture); 2] {
-    [(steps, Fixture::new()), (steps, Fixture::parallel())]
-}
-
 #[test]
 fn recovery_finishes_a_transaction_whose_coordinator_died_at_any_step() {
     // Three prepares, the decision, two resolves and the record's deletion.
-    for (steps, mut fixture) in (0..=7).flat_map(at_both_levels) {
+    for steps in 0..=7 {
+        let mut fixture = Fixture::new();
         fixture.request(1, set_all(1));
         fixture.deliver_many(steps);
         assert_eq!(fixture.coordinator.is_idle(), steps == 7);
@@ -51,7 +49,11 @@ fn a_slow_coordinator_starts_again_after_recovery_has_aborted_it() {
     fixture.request(1, set_all(1));
     fixture.deliver_many(3);
     let decision = fixture.calls.remove(0);
+    // The ranges' leader gets no heartbeat that lists the transaction.
+    let leader = Coordinator::new(Config::default());
+    let slow = std::mem::replace(&mut fixture.coordinator, leader);
     fixture.recover();
+    fixture.coordinator = slow;
     assert_eq!(
         (fixture.ranges.count(Space::Intent), fixture.values()),
         (0, [0; 5])
@@ -65,7 +67,8 @@ fn a_slow_coordinator_starts_again_after_recovery_has_aborted_it() {
 
 #[test]
 fn only_a_lost_decision_has_an_unknown_outcome() {
-    for (steps, mut fixture) in (0..=3).flat_map(at_both_levels) {
+    for steps in 0..=3 {
+        let mut fixture = Fixture::new();
         fixture.request(1, set_all(1));
         fixture.deliver_many(steps);
         fixture.ranges.call(fixture.calls[0].1.clone());
@@ -249,6 +252,7 @@ fn reads_and_backups_see_whole_transfers_under_random_faults() {
         let (mut export, mut exported) = (Export::default(), Vec::new());
         for step in 0..1_500 {
             let (calls, mut names) = (fixture.calls.len(), NAMES);
+            let has_room = calls + fixture.waiting.len() < 3;
             rng.shuffle(&mut names);
             match rng.u8(..100) {
                 0 => fixture.restart(),
@@ -269,10 +273,10 @@ fn reads_and_backups_see_whole_transfers_under_random_faults() {
                         fixture.ranges.call(duplicate.clone());
                     }
                 }
-                20..22 if calls < 3 => {
+                20..22 if has_room => {
                     fixture.request(step, Request::GetMany(names.map(key).into()))
                 }
-                22..36 if calls < 3 => {
+                22..36 if has_room => {
                     let operations = names.into_iter().zip([step as i64, -(step as i64)]).map(
                         |(name, amount)| {
                             let old = fixture.ranges.record(name).unwrap();
@@ -335,20 +339,25 @@ fn a_batch_larger_than_a_command_commits_in_two_phases_and_gets_more_time() {
     let mut fixture = Fixture::new();
     let value = bytes::Bytes::from(vec![0; 1 << 20]);
     let write = |n| Operation::write(key(&format!("e{n}")), Some(value.clone()), None);
-    fixture.request(1, Request::Batch(batch((0..9).map(write))));
+    let request = Request::Batch(batch((0..9).map(write)));
+    fixture.request(1, request.clone());
     fixture.deliver_many(1);
+    fixture.restart();
     for _ in 0..6 {
         fixture.advance(1_000);
     }
-    assert_eq!(fixture.calls.len(), 1, "recovery has not started");
-    fixture.deliver_many(100);
-    assert!(fixture.replies[&1].is_ok());
+    assert!(fixture.calls.is_empty(), "recovery has not started");
+    for _ in 0..4 {
+        fixture.recover();
+    }
+    fixture.assert_finished();
+    assert!(fixture.run(request).is_ok());
     fixture.assert_finished();
 }
 
 #[test]
 fn ranges_prepare_at_once_and_a_live_coordinator_is_not_aborted() {
-    let mut fixture = Fixture::parallel();
+    let mut fixture = Fixture::new();
     fixture.request(1, set_all(1));
     // The record, the other ranges, the decision, the resolves and the record's deletion.
     for in_flight in [1, 2, 1, 2, 1] {
@@ -364,7 +373,7 @@ fn ranges_prepare_at_once_and_a_live_coordinator_is_not_aborted() {
 
 #[test]
 fn an_abort_waits_for_every_prepare_and_names_the_lowest_failed_condition() {
-    let mut fixture = Fixture::parallel();
+    let mut fixture = Fixture::new();
     fixture.ranges.split("e");
     fixture.advance(0);
     let operations = [
@@ -386,7 +395,7 @@ fn an_abort_waits_for_every_prepare_and_names_the_lowest_failed_condition() {
 
 #[test]
 fn a_transaction_that_has_lost_a_latch_starts_again() {
-    let mut fixture = Fixture::parallel();
+    let mut fixture = Fixture::new();
     fixture.request(1, set_all(1));
     fixture.deliver_many(2);
     fixture.complete(0, Ok(Outcome::Locked(key("d")).into()));
@@ -398,20 +407,19 @@ fn a_transaction_that_has_lost_a_latch_starts_again() {
 
 #[test]
 fn a_write_that_meets_a_frozen_range_starts_again() {
-    for (steps, mut fixture) in at_both_levels(2) {
-        fixture.request(1, set_all(1));
-        fixture.deliver_many(steps);
-        fixture.complete(0, Ok(Outcome::Frozen(()).into()));
-        fixture.deliver_many(100);
-        fixture.assert_finished();
-        assert_eq!(fixture.values(), [1; 5]);
-        assert_eq!(fixture.ctx.stats.transaction_restarts, 1);
-    }
+    let mut fixture = Fixture::new();
+    fixture.request(1, set_all(1));
+    fixture.deliver_many(2);
+    fixture.complete(0, Ok(Outcome::Frozen(()).into()));
+    fixture.deliver_many(100);
+    fixture.assert_finished();
+    assert_eq!(fixture.values(), [1; 5]);
+    assert_eq!(fixture.ctx.stats.transaction_restarts, 1);
 }
 
 #[test]
 fn a_read_with_locks_that_meets_a_frozen_range_starts_again_after_its_last_result() {
-    let mut fixture = Fixture::parallel();
+    let mut fixture = Fixture::new();
     fixture.request(1, Request::GetMany(NAMES.map(key).to_vec()));
     // Each round of three requests sees another value, so the read takes locks.
     for value in 1..=3 {
@@ -431,7 +439,7 @@ fn a_read_with_locks_that_meets_a_frozen_range_starts_again_after_its_last_resul
 
 #[test]
 fn a_bounded_read_fails_or_has_its_whole_result() {
-    let mut fixture = Fixture::parallel();
+    let mut fixture = Fixture::new();
     fixture.ranges.write(put("e", "0".repeat(1_000)));
     let scan = Scan {
         start: key("a"),
@@ -459,7 +467,7 @@ fn a_bounded_read_fails_or_has_its_whole_result() {
 
 #[test]
 fn a_backup_that_still_reads_outlasts_the_backup_timeout() {
-    let (mut fixture, mut export) = (Fixture::parallel(), Export::default());
+    let (mut fixture, mut export) = (Fixture::new(), Export::default());
     while let Some(request) = export.request() {
         fixture
             .coordinator
@@ -477,18 +485,5 @@ fn a_backup_that_still_reads_outlasts_the_backup_timeout() {
         ) {
             return;
         }
-    }
-}
-
-#[test]
-fn a_transaction_that_prepares_in_order_is_aborted_at_its_deadline() {
-    for (waited_ms, commits) in [(4_999, true), (5_000, false)] {
-        let mut fixture = Fixture::new();
-        fixture.request(0, Request::Batch(batch([put("a", 1), put("e", 1)])));
-        fixture.ctx.now += Duration::from_millis(waited_ms);
-        fixture.deliver_many(100);
-        fixture.assert_finished();
-        assert_eq!(fixture.replies[&0].is_ok(), commits);
-        assert_eq!(fixture.values()[4], i64::from(commits));
     }
 }

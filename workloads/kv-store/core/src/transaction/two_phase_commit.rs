@@ -15,7 +15,6 @@ use super::parallel_prepare::{ParallelPrepare, Vote};
 use super::resolver::Resolution;
 use crate::api::{Batch, Error, Item, LatchId, MAX_BATCH_BYTES, Operation, Response, Version};
 use crate::context::Context;
-use crate::level;
 use crate::planted::planted;
 use crate::range::{Commit, Decide, Entry, Get, Op, Outcome, TransactionId, Unlatch};
 
@@ -35,7 +34,7 @@ pub(super) struct Transaction {
     positions: Vec<usize>,
     /// What a read with locks has found.
     entries: Vec<Entry>,
-    /// Limits restarts, and prepares in key order.
+    /// Limits restarts.
     deadline: Now,
     restarts: u32,
     phase: Phase,
@@ -108,7 +107,7 @@ impl Transaction {
         match goal {
             Goal::Write | Goal::Read { .. } if is_single_range => {}
             Goal::Read { .. } => transaction.begin_round(1, Vec::new()),
-            Goal::Write | Goal::Latch => transaction.begin_locking(ctx),
+            Goal::Write | Goal::Latch => transaction.begin_locking(),
         }
         transaction
     }
@@ -151,13 +150,9 @@ impl Transaction {
         };
     }
 
-    fn begin_locking(&mut self, ctx: &mut Context) {
-        self.phase = if self.goal == Goal::Latch || ctx.level >= level::PARALLEL_COMMIT {
-            let owner = *self.batch.latch.get_or_insert(self.nonce);
-            Phase::Latching(ParallelLatch::new(owner, &self.keys, ctx))
-        } else {
-            Phase::Preparing(ParallelPrepare::new(&self.keys, false))
-        };
+    fn begin_locking(&mut self) {
+        let owner = *self.batch.latch.get_or_insert(self.nonce);
+        self.phase = Phase::Latching(ParallelLatch::new(owner, &self.keys));
     }
 
     fn begin_commit(&mut self, commit: Commit) {
@@ -226,7 +221,7 @@ impl Transaction {
                     return Ok(done(self.items(found.entries)));
                 }
                 Outcome::Entries(_) => self.begin_round(1, Vec::new()),
-                Outcome::SpansRanges(()) => self.begin_locking(ctx),
+                Outcome::SpansRanges(()) => self.begin_locking(),
                 Outcome::ConditionFailed(failed) => {
                     return Err(Error::ConditionFailed {
                         index: failed.index as usize,
@@ -247,7 +242,7 @@ impl Transaction {
                         return Ok(done(self.items(entries)));
                     }
                     match *round {
-                        MAX_OPTIMISTIC_ROUNDS => self.begin_locking(ctx),
+                        MAX_OPTIMISTIC_ROUNDS => self.begin_locking(),
                         round => self.begin_round(round + 1, current),
                     }
                 }
@@ -257,12 +252,10 @@ impl Transaction {
                     if self.goal == Goal::Latch {
                         return Ok(done(Response::Done));
                     }
-                    self.phase = Phase::Preparing(ParallelPrepare::new(&self.keys, true));
+                    self.phase = Phase::Preparing(ParallelPrepare::new(&self.keys));
                 }
             }
             Phase::Preparing(prepare) => match prepare.on_result(&self.batch, span, result) {
-                // Without heartbeats, recovery has aborted the transaction by now.
-                None if !prepare.is_parallel && ctx.now >= self.deadline => return Err(timed_out()),
                 None => {}
                 Some(Vote::Commit(commit)) if self.goal == Goal::Write => self.begin_commit(commit),
                 Some(Vote::Commit(commit)) => {
@@ -316,7 +309,7 @@ impl Transaction {
         self.restarts += 1;
         ctx.stats.transaction_restarts += 1;
         self.nonce = ctx.rng.u64(..);
-        self.begin_locking(ctx);
+        self.begin_locking();
         Step {
             result: None,
             resolution,

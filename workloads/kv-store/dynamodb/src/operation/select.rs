@@ -84,9 +84,8 @@ fn parse_token(token: &str, identity: Digest) -> Result<Item> {
     let invalid = || Error::validation("Invalid NextToken");
     let bytes = STANDARD.decode(token).map_err(|_| invalid())?;
     let key = codec::decode(&bytes).map_err(|_| invalid())?;
-    // During an upgrade, members of release 0.5 still issue tokens without a label.
     require!(
-        bytes == codec::encode_labeled(&key, identity.as_ref()) || bytes == codec::encode(&key),
+        bytes == codec::encode_labeled(&key, identity.as_ref()),
         "NextToken does not match request"
     );
     Ok(key)

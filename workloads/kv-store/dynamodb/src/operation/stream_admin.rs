@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 use quorate_kv_store_core::api::{Operation, ReadLevel};
-use quorate_kv_store_core::level;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 
@@ -31,9 +30,6 @@ struct Cursor {
 pub async fn describe_stream_size(store: &dyn Store, mut params: Params) -> Result<Json> {
     let arn = params.text("StreamArn")?;
     params.finish()?;
-    store
-        .require_level(level::REPLICATED_RESTORE, "DescribeStreamSize")
-        .await?;
     let stream = registry::get(store, &arn).await?.stream;
     let mut bytes = 0;
     for shard in stream.shards() {

@@ -112,13 +112,6 @@ impl Index {
 }
 
 impl Table {
-    /// Whether the definition has fields that a member of release 0.4 would ignore and drop.
-    pub fn has_extended_definition(&self) -> bool {
-        let is_extended =
-            |index: &Index| !index.scaling.is_default() || index.key.is_multi_attribute();
-        !self.settings.is_default() || self.indexes.iter().any(is_extended)
-    }
-
     pub fn index(&self, name: &str) -> Option<&Index> {
         self.indexes.iter().find(|index| index.name == name)
     }

@@ -159,17 +159,3 @@ async fn item_collections_are_reported_for_tables_with_a_local_index() {
         json!({ "local": [metrics] })
     );
 }
-
-#[tokio::test]
-async fn a_setting_that_old_members_would_drop_waits_for_the_upgrade() {
-    let db = Fixture::new("N").await;
-    db.store.lock().unwrap().is_upgrading = true;
-    db.ok("UpdateTable", json!({ "TableClass": "STANDARD" }))
-        .await;
-    db.fails(
-        "UpdateTable",
-        json!({ "TableClass": "STANDARD_INFREQUENT_ACCESS" }),
-        "feature level",
-    )
-    .await;
-}

@@ -27,7 +27,7 @@ pub struct MemoryStore {
     pub logs: LogRange,
     /// How many range boundaries every span of keys has.
     pub range_splits: usize,
-    /// Keeps the store at the first feature level.
+    /// Keeps the store at the previous release's feature level.
     pub is_upgrading: bool,
     /// The next batch waits for this result, and fails if it is an error.
     pub next_batch: Option<oneshot::Receiver<Result<(), api::Error>>>,
@@ -192,7 +192,11 @@ impl Store for Mutex<MemoryStore> {
     fn feature_level(&self) -> BoxFuture<'_, Result<u32, api::Error>> {
         Box::pin(async move {
             let is_upgrading = self.lock().unwrap().is_upgrading;
-            Ok(if is_upgrading { 1 } else { level::LATEST })
+            Ok(if is_upgrading {
+                level::MIN
+            } else {
+                level::LATEST
+            })
         })
     }
 

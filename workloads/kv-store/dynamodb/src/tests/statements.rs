@@ -1,11 +1,9 @@
 //! PartiQL.
 
-use base64::prelude::{BASE64_STANDARD, Engine};
 use fastrand::Rng;
 use serde_json::{Value as Json, json};
 
 use super::fixture::{Fixture, item, key, number};
-use crate::value::{codec, item_to_json};
 
 const FIRST: &str = "WHERE p = 'a' AND s = 1";
 
@@ -159,15 +157,9 @@ async fn a_token_continues_only_its_own_statement() {
     db.fails("ExecuteStatement", garbage, "Invalid NextToken")
         .await;
 
-    // A member of release 0.5 decodes a token as a key, and issues the plain key.
-    let last = codec::decode(&BASE64_STANDARD.decode(token.as_str().unwrap()).unwrap()).unwrap();
-    let older = json!(BASE64_STANDARD.encode(codec::encode(&last)));
-    assert_eq!(item_to_json(last), key(1));
-    for token in [token, older] {
-        let rest = db.ok("ExecuteStatement", request(text, 0, &token)).await;
-        assert_eq!(rest["Items"].as_array().unwrap().len(), 2);
-        assert_eq!(rest["Items"][0]["s"], number(2));
-    }
+    let rest = db.ok("ExecuteStatement", request(text, 0, &token)).await;
+    assert_eq!(rest["Items"].as_array().unwrap().len(), 2);
+    assert_eq!(rest["Items"][0]["s"], number(2));
 }
 
 #[tokio::test]

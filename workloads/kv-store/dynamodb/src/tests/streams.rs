@@ -354,12 +354,3 @@ async fn expired_items_have_records_even_if_they_predate_the_stream() {
     table.finish_jobs().await;
     assert_eq!(timers(&table.store.lock().unwrap()), 0);
 }
-
-#[tokio::test]
-async fn a_stream_is_refused_during_an_upgrade() {
-    let table = Fixture::new("N").await;
-    table.store.lock().unwrap().is_upgrading = true;
-    table
-        .fails("UpdateTable", enable("KEYS_ONLY"), "feature level 3")
-        .await;
-}

@@ -24,7 +24,7 @@ pub fn encode(item: &Item) -> Bytes {
     out.into()
 }
 
-/// Encodes an item with a label that [`decode`] ignores in every release. The label is written as
+/// Encodes an item with a label that [`decode`] ignores. The label is written as
 /// an earlier value of the first attribute, which the real value replaces.
 pub fn encode_labeled(item: &Item, label: &[u8]) -> Bytes {
     let label = Value::Binary(label.to_vec());

@@ -1,5 +1,6 @@
 //! Variant builds of the RaftCluster server for tests: a next version to upgrade to, broken versions that a rollout must stop at,
-//! and one without fsync, to show that the power-loss test detects lost writes.
+//! one that claims to be too old for a rolling upgrade, and one without fsync, to show that the power-loss test detects
+//! lost writes.
 
 mod middleware;
 mod no_sync;
@@ -19,12 +20,12 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
     let next = Build {
-        version: "0.2.0",
+        version: "1.2.0",
         feature_level: 4,
         ..Build::default()
     };
     let broken = Build {
-        version: "0.3.0",
+        version: "1.3.0",
         // A group that was raised to this level could not be rolled back.
         feature_level: 5,
         ..Build::default()
@@ -58,6 +59,10 @@ fn main() -> ExitCode {
             stray_key::add().expect("the key cannot be added");
             return ExitCode::SUCCESS;
         }
+        "old" => Build {
+            version: "0.5.0",
+            ..Build::default()
+        },
         "unsynced" => {
             eprintln!("THIS BUILD SYNCS NOTHING: a power cut loses acknowledged writes");
             Build {

@@ -11,7 +11,7 @@ use super::call::Call;
 use super::error::{Error, Result};
 
 /// Needs no credentials, unlike in current etcd. Clients such as Patroni 4.0 discover the members
-/// before they log in, and worked with earlier releases.
+/// before they log in.
 pub async fn member_list(call: &Call, request: MemberListRequest) -> Result<MemberListResponse> {
     if request.linearizable {
         call.read_index().await?;

@@ -114,10 +114,6 @@ impl From<Reply> for Error {
             Refused::NoLeader { .. } => EtcdError::NoLeader.into(),
             Refused::Busy(_) => EtcdError::TooManyRequests.into(),
             Refused::ReadOnly => EtcdError::NoSpace.into(),
-            Refused::TooNew { .. } => Self::other(
-                Code::Unavailable,
-                format_args!("the etcd API starts once the upgrade of all members is final: {why}"),
-            ),
             _ => Self::other(Code::Unavailable, &why),
         };
         error.caused_by(problems::cause(&why))

@@ -177,7 +177,7 @@ async fn a_put_is_a_command() {
 }
 
 #[tokio::test]
-async fn a_ttl_is_refused_for_its_level_only_after_a_read_index() {
+async fn a_write_is_refused_for_its_level_only_after_a_read_index() {
     let too_new = || {
         Reply::Refused(Refused::TooNew {
             needed: 2,
