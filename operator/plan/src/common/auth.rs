@@ -61,8 +61,3 @@ pub(crate) fn with_admin_token(mut program: Program, base: &str) -> Program {
     });
     program
 }
-
-/// The flag that keeps an image from starting if it cannot check the password.
-pub(crate) fn password_flag() -> String {
-    format!("--password-file={FOLDER}/{KEY}")
-}

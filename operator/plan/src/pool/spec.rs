@@ -42,9 +42,8 @@ pub struct CommonSpec {
     pub(crate) tls_state: TlsState,
     /// `spec.tls.allowedPeers`. Unlike the rest of `tls`, a rollback does not restore it.
     pub(crate) allowed_peers: Vec<String>,
-    /// `spec.allowedHosts`, which members get as a flag, together with their DNS names. `None` if the
-    /// kind passes the names itself.
-    pub(crate) allowed_hosts: Option<Vec<String>>,
+    /// `spec.allowedHosts`. Members accept their own DNS names too.
+    pub(crate) allowed_hosts: Vec<String>,
     pub(crate) allowed_origins: Vec<String>,
     pub(crate) network_policy: api::NetworkPolicy,
     pub(crate) backup: BackupPlan,
@@ -118,7 +117,7 @@ impl CommonSpec {
             backup: BackupPlan::default(),
             service: raw.service.clone(),
             allowed_peers: raw.tls.allowed_peers.clone(),
-            allowed_hosts: Some(canonical::set(raw.allowed_hosts.unwrap_or_default())),
+            allowed_hosts: canonical::set(raw.allowed_hosts.unwrap_or_default()),
             allowed_origins: canonical::set(raw.allowed_origins),
             network_policy: raw
                 .network_policy
@@ -256,7 +255,7 @@ pub struct Pool {
     pub(crate) drained_from: Option<i32>,
     /// What they run.
     pub program: Program,
-    /// Kind-specific flags, for settings that an older image must refuse rather than ignore.
+    /// Kind-specific flags, for settings that the previous release's image must refuse rather than ignore.
     pub(crate) flags: Vec<String>,
     /// Kind-specific mounts, parents first.
     pub(crate) mounts: Vec<Mount>,

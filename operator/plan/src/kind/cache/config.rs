@@ -59,7 +59,6 @@ pub(super) fn lines(valid: &ValidCache) -> String {
     for limit in LIMITS {
         let _ = writeln!(file, "{}: {}", limit.key(), numbers[limit.key()]);
     }
-    let _ = writeln!(file, "allowedHosts: \"{}\"", valid.allowed_hosts.join(","));
     file
 }
 

@@ -8,13 +8,12 @@ use quorate_api::{
 use quorate_wire::DataSettings;
 use quorate_wire::cache::TRUNCATE_LOG;
 
-use super::constants::{NAMES, POOL};
+use super::constants::NAMES;
 use super::upgrade;
 use crate::common::auth::password_secret;
 use crate::common::backup::BackupPlan;
 use crate::common::check::{Checked, ValidationErrors};
 use crate::common::data_settings::{limit, ranked, size};
-use crate::common::hosts::{client_names, pod_patterns};
 use crate::common::memory::{MIB, with_memory};
 use crate::common::rules::Rules;
 use crate::pool::CommonSpec;
@@ -48,8 +47,6 @@ pub struct ValidCache {
     pub(super) sentinel_master_name: Option<String>,
     pub(super) is_sentinel_anonymous: bool,
     pub(super) origins: Vec<CacheOrigin>,
-    /// Accepted HTTP `Host` names, besides the member's own address.
-    pub(super) allowed_hosts: Vec<String>,
 }
 
 impl ValidCache {
@@ -120,10 +117,6 @@ pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>>
     );
     // A backup holds keys, and nothing of the Raft group.
     common.backup.restores_at_startup = true;
-    // The host check is always on, so an empty list must restart no pod.
-    common.allowed_hosts.take_if(|hosts| hosts.is_empty());
-    let mut allowed_hosts = client_names(&common.owner, POOL, env);
-    allowed_hosts.extend(pod_patterns(&common.owner, POOL, env));
     let annotations = resource.metadata.annotations.as_ref();
     let valid = ValidCache {
         auth: password_secret(&spec.auth, &common.owner.base_name()),
@@ -147,7 +140,6 @@ pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>>
         sentinel_master_name: spec.sentinel_master_name.clone(),
         is_sentinel_anonymous: spec.anonymous_sentinel == Some(true),
         origins: spec.origins.clone(),
-        allowed_hosts,
     };
     errors.into_result(valid)
 }

@@ -152,8 +152,6 @@ impl StatefulKind for CommitLogs {
             is_zone_aware: valid.is_cluster(),
             environment: vec![
                 ("QUORATE_ADVERTISED_HOST", valid.advertised_host.clone()),
-                // A variable, because earlier releases reject unknown keys in the shared file.
-                ("QUORATE_ALLOWED_HOSTS", valid.allowed_hosts.join(",")),
                 // By default, malloc keeps freed blocks of up to 32 MiB in each thread's arena.
                 // Batches of the usual size stay below these thresholds, and cause no page faults.
                 ("MALLOC_MMAP_THRESHOLD_", (4 << 20).to_string()),

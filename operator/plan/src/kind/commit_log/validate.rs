@@ -14,7 +14,7 @@ use super::{oauth, users};
 use crate::common::backup::BackupPlan;
 use crate::common::check::{Checked, ValidationErrors};
 use crate::common::data_settings::limit;
-use crate::common::hosts::{client_names, pod_host, pod_patterns};
+use crate::common::hosts::pod_host;
 use crate::common::rules::Rules;
 use crate::pool::CommonSpec;
 use crate::{Env, Invalid};
@@ -33,8 +33,6 @@ pub struct ValidCommitLog {
     pub(super) limits: Checked<CommitLogLimits>,
     /// The advertised host, with a variable reference in place of the pod name.
     pub(super) advertised_host: String,
-    /// Accepted HTTP `Host` names, besides the broker's own address.
-    pub(super) allowed_hosts: Vec<String>,
 }
 
 impl ValidCommitLog {
@@ -62,10 +60,6 @@ pub fn validate(resource: &CommitLog, env: &Env) -> Result<ValidCommitLog, Vec<I
         &mut errors,
     );
     common.backup.restores_at_startup = true;
-    // The host check is always on, so an empty list must restart no pod.
-    common.allowed_hosts.take_if(|hosts| hosts.is_empty());
-    let mut allowed_hosts = client_names(&common.owner, POOL, env);
-    allowed_hosts.extend(pod_patterns(&common.owner, POOL, env));
     let external_listener = spec.listeners.as_ref().map(|all| all.external.clone());
     if let Some(listener) = &external_listener {
         errors.annotations("spec.listeners.external.annotations", &listener.annotations);
@@ -78,7 +72,6 @@ pub fn validate(resource: &CommitLog, env: &Env) -> Result<ValidCommitLog, Vec<I
         declarations: DeclarationsFile::of(resource),
         external_listener,
         external_addresses: recorded_addresses(resource).to_vec(),
-        allowed_hosts,
         advertised_host: pod_host(&common.owner, POOL, env, "$(QUORATE_NAME)"),
         common,
         brokers: spec.brokers,

@@ -1,4 +1,4 @@
-//! Renders the KvStore settings into the members' configuration file and flags.
+//! Renders the KvStore settings into the members' configuration file and variables.
 
 use std::fmt::Write as _;
 
@@ -6,7 +6,7 @@ use quorate_wire::kv_store::LIMITS;
 use serde_json::json;
 
 use super::validate::ValidKvStore;
-use crate::common::auth::{FOLDER, password_flag};
+use crate::common::auth::FOLDER;
 
 /// The kind-specific lines. They omit the member count, so that scaling restarts no member.
 pub(super) fn lines(valid: &ValidKvStore) -> String {
@@ -30,18 +30,13 @@ pub(super) fn lines(valid: &ValidKvStore) -> String {
             dynamodb.backups_as_point_in_time_recovery,
         ),
     ] {
-        // Members of release 0.4 refuse these keys.
-        if is_set {
-            let _ = writeln!(file, "{key}: true");
-        }
+        let _ = writeln!(file, "{key}: {is_set}");
     }
     file
 }
 
-/// The flags of `spec.auth`.
-pub(super) fn flags(valid: &ValidKvStore) -> Vec<String> {
-    match valid.auth {
-        Some(_) => vec![password_flag(), format!("--access-keys-dir={FOLDER}")],
-        None => Vec::new(),
-    }
+/// The folder of the DynamoDB access keys, which are in the Secret of `spec.auth`.
+pub(super) fn variables(valid: &ValidKvStore) -> Vec<(&'static str, String)> {
+    let folder = ("QUORATE_ACCESS_KEYS_DIR", FOLDER.to_owned());
+    Vec::from_iter(valid.auth.is_some().then_some(folder))
 }

@@ -71,7 +71,7 @@ impl StatefulKind for KvStores {
             binary: Self::BINARY,
             ports: PORTS.to_vec(),
             is_zone_aware: true,
-            environment: Vec::new(),
+            environment: config::variables(valid),
             secrets: Vec::new(),
             config: config::lines(valid),
             live_file: None,
@@ -79,10 +79,7 @@ impl StatefulKind for KvStores {
             problems: &PROBLEMS,
         };
         let program = with_password(program, valid.auth.as_ref());
-        vec![Pool {
-            flags: config::flags(valid),
-            ..Pool::new(&valid.common, POOL, valid.replicas, program)
-        }]
+        vec![Pool::new(&valid.common, POOL, valid.replicas, program)]
     }
 
     fn voters(_: &ValidKvStore) -> Option<Voters> {

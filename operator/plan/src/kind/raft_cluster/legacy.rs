@@ -216,8 +216,8 @@ mod tests {
             ["demo", "demo-client", "demo-config", "demo-peers"].into()
         );
         let text = serde_json::to_string(&objects).unwrap();
-        assert!(!text.contains("-rcl") && !text.contains("allowedHosts"));
-        assert!(text.contains(r#""QUORATE_ALLOWED_HOSTS","value":"demo-client,"#));
+        assert!(!text.contains("-rcl"));
+        assert!(text.contains(r#"allowedHosts: \"demo-client,"#));
     }
 
     #[test]

@@ -87,7 +87,6 @@ impl StatefulKind for RaftClusters {
         };
         let program = with_password(program, valid.auth.as_ref());
         vec![Pool {
-            flags: config::flags(valid),
             survivor: valid.survivor.clone(),
             ..Pool::new(&valid.common, POOL, valid.members, program)
         }]

@@ -5,13 +5,11 @@ use quorate_api::RaftCluster;
 use quorate_api::spec::KindSpec;
 use quorate_wire::DataSettings;
 
-use super::constants::POOL;
 use super::legacy;
 use crate::common::auth::password_secret;
 use crate::common::backup::BackupPlan;
 use crate::common::check::{Checked, ValidationErrors};
 use crate::common::data_settings::limit;
-use crate::common::hosts::client_names;
 use crate::common::rules::Rules;
 use crate::pool::CommonSpec;
 use crate::{Env, Invalid};
@@ -30,10 +28,6 @@ pub struct ValidRaftCluster {
     pub(super) history: Option<api::RaftClusterHistory>,
     /// The Secret with the password. `None` if clients are anonymous.
     pub(super) auth: Option<String>,
-    pub(super) allowed_hosts: Vec<String>,
-    pub(super) allowed_origins: Vec<String>,
-    /// Whether the first release created it; see [`legacy`].
-    pub(super) is_legacy: bool,
 }
 
 /// The rules of the CRD.
@@ -44,11 +38,7 @@ pub fn validate(resource: &RaftCluster, env: &Env) -> Result<ValidRaftCluster, V
     let spec = &resource.spec;
     let mut errors = ValidationErrors::from(RULES.validate(resource));
     let (names, storage) = (legacy::names_of(resource), Some(&spec.storage));
-    let mut common = CommonSpec::checked(names, resource, spec.common(), storage, env, &mut errors);
-    let mut allowed_hosts = client_names(&common.owner, POOL, env);
-    // These two were released in the configuration file. As flags they would restart existing pods.
-    allowed_hosts.extend(common.allowed_hosts.take().into_iter().flatten());
-    let allowed_origins = std::mem::take(&mut common.allowed_origins);
+    let common = CommonSpec::checked(names, resource, spec.common(), storage, env, &mut errors);
     let status = resource
         .status
         .as_ref()
@@ -75,11 +65,8 @@ pub fn validate(resource: &RaftCluster, env: &Env) -> Result<ValidRaftCluster, V
         timing: Checked::new(spec.timing.clone()),
         snapshots: Checked::new(spec.snapshots.clone()),
         limits: Checked::new(spec.limits.clone()),
-        allowed_hosts,
-        allowed_origins,
         etcd: spec.etcd.clone(),
         history: spec.history.clone(),
-        is_legacy: legacy::is_legacy(resource),
     };
     errors.into_result(valid)
 }

@@ -6,7 +6,6 @@ mod backup;
 mod certificate;
 mod config;
 mod disruption_budget;
-mod flags;
 mod identity;
 mod mounts;
 pub(crate) mod network;
@@ -38,7 +37,7 @@ pub(crate) fn build(pool: &Pool, pools: &[Pool], stage: &PoolStage, env: &Env) -
         Some(services::peers(pool)),
         services::client(pool, env).filter(|_| pool.has_shared_address),
     ];
-    let mut config = config::config_map(pool);
+    let mut config = config::config_map(pool, env);
     // While a change from plaintext is reverted, pods of the previous revision still read the file.
     if allowed_peers::is_needed(pool) || pool.tls_state.is_changing() {
         let files = config.data.get_or_insert_default();

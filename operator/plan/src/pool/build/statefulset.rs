@@ -15,7 +15,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use quorate_api::{Release, Spread};
 
-use super::{allowed_peers, backup, config, flags, identity, mounts, tokens, tracing};
+use super::{allowed_peers, backup, config, identity, mounts, tokens, tracing};
 use crate::common::names::{CLIENT, PEERS};
 use crate::common::overrides::MEMBER;
 use crate::common::owner::{CONFIG_HASH, IMAGE, OWNER_UID, matching};
@@ -42,7 +42,7 @@ const PRE_STOP_SECONDS: i64 = 3;
 
 /// The StatefulSet of a stage.
 pub(crate) fn stateful_set(pool: &Pool, stage: &PoolStage, env: &Env) -> StatefulSet {
-    let config = config::config_map(pool);
+    let config = config::config_map(pool, env);
     let retain = || Some("Retain".to_owned());
     let claim = pool.storage.as_ref().map(|storage| {
         storage::claim_template(VOLUME, &pool.name.name, &pool.owner, storage, stage)
@@ -114,7 +114,7 @@ fn template(pool: &Pool, stage: &PoolStage, config: &ConfigMap, env: &Env) -> Po
     let template = PodTemplateSpec {
         metadata: Some(ObjectMeta {
             labels: Some(labels),
-            annotations: Some(annotations(pool, release).into_iter().collect()),
+            annotations: Some(annotations(pool, release, env).into_iter().collect()),
             ..ObjectMeta::default()
         }),
         spec: Some(spec),
@@ -163,9 +163,9 @@ fn has_data_parent(pool: &Pool, env: &Env) -> bool {
     pool.storage.is_some() && env.platform != Platform::Local
 }
 
-fn annotations(pool: &Pool, release: &Release) -> Vec<(String, String)> {
+fn annotations(pool: &Pool, release: &Release, env: &Env) -> Vec<(String, String)> {
     let mut annotations = Vec::from_iter(pool.pod_metadata.annotations.clone());
-    annotations.push((CONFIG_HASH.into(), config::hash(pool)));
+    annotations.push((CONFIG_HASH.into(), config::hash(pool, env)));
     annotations.push((IMAGE.into(), release.image.clone()));
     if let Some(health) = pool
         .port("health")
@@ -191,7 +191,7 @@ fn container(pool: &Pool, release: &Release, env: &Env) -> Container {
         image_pull_policy: Some("IfNotPresent".into()),
         // One image holds the binaries of all kinds.
         command: Some(vec![pool.program.binary.into()]),
-        args: flags::args(pool, env),
+        args: (!pool.flags.is_empty()).then(|| pool.flags.clone()),
         ports: Some(ports.collect()),
         env: Some(environment(pool, env)),
         resources: Some(pods::requirements(&pool.resources)),
