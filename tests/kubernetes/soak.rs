@@ -63,7 +63,7 @@ fn chart_upgrades_experiments_and_error_budgets_work() -> Result<()> {
         upgrade_operator(&cluster, &image(GOOD))?;
         helm_test(&cluster)?;
         wait("the members run the next build", || {
-            Ok((demo.resource()?["status"]["currentVersion"] == "0.2.0").then_some(()))
+            Ok((demo.resource()?["status"]["currentVersion"] == "1.2.0").then_some(()))
         })?;
         demo.wait_ready()
     })?;

@@ -39,19 +39,19 @@ const BAD: [BadImage; 4] = [
     BadImage {
         image: "quorate.local/crashes:1",
         fault: Some("crashes"),
-        version: Some("0.3.0"),
+        version: Some("1.3.0"),
         why: "CrashLoopBackOff",
     },
     BadImage {
         image: "quorate.local/never-ready:1",
         fault: Some("never-ready"),
-        version: Some("0.3.0"),
+        version: Some("1.3.0"),
         why: "does not become ready",
     },
     BadImage {
         image: "quorate.local/cannot-join:1",
         fault: Some("cannot-join"),
-        version: Some("0.3.0"),
+        version: Some("1.3.0"),
         why: "no leader among its peers",
     },
 ];
@@ -133,14 +133,14 @@ fn upgrade_while_killing_operators(demo: &RaftFixture, load: &Load, tier: Tier) 
         load,
         &format!("upgraded, {} operator kills", tier.kills()),
         || {
-            demo.patch(&json!({ "image": NEXT, "version": "0.2.0" }))?;
+            demo.patch(&json!({ "image": NEXT, "version": "1.2.0" }))?;
             kill_operators(demo, tier.kills())?;
             demo.wait_ready()?;
             println!("upgraded in {:.1} s", started.elapsed().as_secs_f64());
             Ok(())
         },
     )?;
-    ensure!(demo.resource()?["status"]["currentVersion"] == "0.2.0");
+    ensure!(demo.resource()?["status"]["currentVersion"] == "1.2.0");
     Ok(())
 }
 
@@ -169,7 +169,7 @@ fn a_bad_image_stops_at_one(
         let events = demo.cluster.kubectl(&["get", "events", filter])?;
         ensure!(events.contains("the upgrade stopped at"), "{events}");
         ensure!(watch.of_image(bad.image)?.len() == 1);
-        demo.patch(&json!({ "image": NEXT, "version": "0.2.0", "rollout": null }))?;
+        demo.patch(&json!({ "image": NEXT, "version": "1.2.0", "rollout": null }))?;
         demo.wait_ready()
     })?;
     let good = watch.of_image(NEXT)?;

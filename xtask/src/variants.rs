@@ -8,10 +8,11 @@ use cargo_metadata::Metadata;
 
 use crate::tool;
 
-/// The variants: a version to upgrade to, one that does not sync, one that exits at once, one that never serves, two that serve
-/// badly, one that leaks memory, and one that only alters a stopped member's store.
-const VARIANTS: [&str; 8] = [
+/// The variants: a version to upgrade to, one that reports an old version, one that does not sync, one that exits at once, one that
+/// never serves, two that serve badly, one that leaks memory, and one that only alters a stopped member's store.
+const VARIANTS: [&str; 9] = [
     "next",
+    "old",
     "unsynced",
     "broken",
     "never-ready",

@@ -3,7 +3,9 @@
 use quorate_wire::cache::TRUNCATE_LOG;
 
 use crate::tls_transition::HOLD_TLS_PHASE;
-use crate::{ADOPT_CLAIMS, BACKUP, IGNORE_BLOCKERS, REBUILD_FROM, RELEASE_BACKUPS, ROLLOUT};
+use crate::{
+    ADOPT_CLAIMS, BACKUP, IGNORE_BLOCKERS, REBUILD_FROM, RELEASE_BACKUPS, RESTART_TOGETHER, ROLLOUT,
+};
 
 /// Annotation of a resource: allows a deletion that also deletes its volumes. Its value is the
 /// resource's own name, so that a copied file confirms nothing.
@@ -18,6 +20,7 @@ pub const USER_ANNOTATIONS: &[&str] = &[
     IGNORE_BLOCKERS,
     REBUILD_FROM,
     RELEASE_BACKUPS,
+    RESTART_TOGETHER,
     ROLLOUT,
     TRUNCATE_LOG,
 ];

@@ -42,6 +42,7 @@ use crate::impact::{self, Impact};
 use crate::kstatus::with_default_status;
 use crate::lost_status;
 use crate::maintenance::{self, Maintenance};
+use crate::old_members::FullRestart;
 use crate::overlap::{self, OverlapStep, Rotation};
 use crate::pool::data_reset::{self, ResetDetector};
 use crate::pool::rollout_plan::RolloutPlan;
@@ -101,6 +102,8 @@ pub trait StatefulKind: Send + Sync + 'static {
     /// The fields of [`StatefulKind::impacts`] that have a default, such as `spec.limits.maxRecords`.
     /// The CRD leaves their defaults to the operator, which can then tell whether they are stated.
     const CONSENT_FIELDS: &'static [&'static str] = &[];
+    /// What is lost when all members restart together, as the end of a sentence.
+    const FULL_RESTART_LOSS: &'static str = "what is only in the members' memory is lost";
     /// The fixture for tests that run over all kinds.
     #[cfg(feature = "testing")]
     const EXAMPLE: &'static crate::testing::Example;
@@ -373,6 +376,25 @@ impl<K: StatefulKind + ?Sized> Desired<K> {
         let before = read::<K>(&before)?;
         K::RULES.validate_update(resource, &before).ok()?;
         Some(K::pools(&K::validate(&before, env).ok()?))
+    }
+
+    /// The decision while members are too old for a rolling upgrade. It applies no object.
+    fn decide_full_restart(
+        &self,
+        observed: &Observed,
+        now: Timestamp,
+    ) -> Option<Decision<K::Status>> {
+        let mut stored = self.resource.status().cloned();
+        let stored = stored.as_mut().map(|it| &*KindStatus::common(it));
+        let view = |pool| pool::View::of(pool, &self.env, stored, observed, now);
+        let views = Vec::from_iter(self.pools.iter().map(view));
+        let meta = self.resource.meta();
+        let restart = FullRestart::of(&views, meta, K::FULL_RESTART_LOSS)?;
+
+        let mut status = self.resource.status().cloned().unwrap_or_default();
+        let members = Vec::from_iter(views.iter().map(|it| &it.observed_members));
+        K::report_status(&self.resource, &members, &mut status);
+        Some(restart.decide(&views, meta.generation, status))
     }
 
     /// It must precede the backups of the same reconcile, or an empty member's would count as good.
@@ -1069,7 +1091,9 @@ impl<K: StatefulKind> AnyDesired for Desired<K> {
     }
 
     fn decide(&self, observed: &Observed, now: Timestamp) -> Decision<Box<dyn AnyStatus>> {
-        let mut decision = K::decide(self, observed, now);
+        let mut decision = self
+            .decide_full_restart(observed, now)
+            .unwrap_or_else(|| K::decide(self, observed, now));
         // A stage with only a temporary pool does not apply the spec.
         let temporary = decision.stage.take_if(|stage| {
             !self

@@ -138,6 +138,7 @@ reasons! {
     pub(crate) SPREADING = "Spreading",
     pub(crate) SPREAD_VIOLATED = "SpreadViolated",
     pub(crate) UNSUPPORTED_SETTING = "UnsupportedSetting",
+    pub(crate) UNSUPPORTED_VERSION = "UnsupportedVersion",
     pub(crate) UNUSABLE_AMOUNT = "UnusableAmount",
     pub(crate) UPDATING_JOB = "UpdatingJob",
     pub(crate) UPGRADE_STOPPED = "UpgradeStopped",

@@ -51,7 +51,7 @@ fn an_upgrade_to_a_second_build_and_a_broken_build_rolled_back() -> Result<()> {
 
     let upgraded = Spec {
         image: Some(NEXT.into()),
-        version: Some("0.2.0".into()),
+        version: Some("1.2.0".into()),
         ..Spec::default()
     };
     cluster.measure_fault("upgraded", |cluster| {
@@ -60,14 +60,14 @@ fn an_upgrade_to_a_second_build_and_a_broken_build_rolled_back() -> Result<()> {
             .up
             .wait("all three run the new build", UPGRADE_TIMEOUT, || {
                 let now = versions(cluster)?;
-                Ok(now.len() == 3 && now.iter().all(|v| v.starts_with("0.2.0")))
+                Ok(now.len() == 3 && now.iter().all(|v| v.starts_with("1.2.0")))
             })?;
         cluster.wait_ready(DEADLINE)
     })?;
 
     let bad = Spec {
         image: Some(BROKEN.into()),
-        version: Some("0.3.0".into()),
+        version: Some("1.3.0".into()),
         ..Spec::default()
     };
     cluster.measure_fault("broken upgrade", |cluster| {
@@ -92,6 +92,6 @@ fn an_upgrade_to_a_second_build_and_a_broken_build_rolled_back() -> Result<()> {
         cluster.apply(&upgraded)?;
         cluster.wait_ready(UPGRADE_TIMEOUT)
     })?;
-    ensure!(versions(&cluster)?.iter().all(|v| v.starts_with("0.2.0")));
+    ensure!(versions(&cluster)?.iter().all(|v| v.starts_with("1.2.0")));
     cluster.finish()
 }

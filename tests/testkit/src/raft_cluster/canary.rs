@@ -92,7 +92,7 @@ impl Canary<'_> {
     /// # Errors
     /// The build stays, reaches a second pod, or is rolled back for another reason.
     pub fn expect_rollback(&mut self, (build, why): (&str, &str)) -> Result<()> {
-        let (resource, pods) = self.follow(build, "0.3.0", |resource, pods| {
+        let (resource, pods) = self.follow(build, "1.3.0", |resource, pods| {
             let is_reported =
                 condition(resource, "Degraded").is_some_and(|it| it.1 == "RolledBack");
             let stable = &resource["status"]["stable"]["image"];
@@ -120,7 +120,7 @@ impl Canary<'_> {
     /// # Errors
     /// The build does not reach all members.
     pub fn expect_promotion(&mut self) -> Result<()> {
-        let (resource, _) = self.follow(GOOD, "0.2.0", |resource, _| {
+        let (resource, _) = self.follow(GOOD, "1.2.0", |resource, _| {
             let is_ready = condition(resource, "Ready").is_some_and(|it| it.0 == "True");
             is_ready || progress(resource)["phase"] == "RolledBack"
         })?;

@@ -71,6 +71,8 @@ impl StatefulKind for Caches {
     const RULES: &'static Rules<Cache> = &validate::RULES;
     const NAMES: KindNames = NAMES;
     const BINDING: &'static crate::BindingSpec = &binding::BINDING;
+    const FULL_RESTART_LOSS: &'static str =
+        "a Cache without persistence loses its keys, so export them first";
     const BINARY: &'static str = "quorate-cache";
     const POOLS: &'static [PoolName] = &[POOL];
     const VOLATILE: &'static [&'static str] = &["keys", "usedPercent", "hitPercent"];

@@ -10,6 +10,7 @@ mod canary;
 mod colocation;
 mod conditions;
 mod deleted_claims;
+mod old_members;
 mod scenario;
 mod spread;
 mod volumes;
