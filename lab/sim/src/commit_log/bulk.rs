@@ -62,12 +62,13 @@ impl World {
             return None;
         }
         let (name, timeout_ms) = (TOPIC.to_owned(), TIMEOUT_MS);
-        let (records, deletes_one_in) = if self.shape.is_large {
+        let long_copies = self.kind.parameters.long_copies;
+        let (records, deletes_one_in) = if self.shape.is_large || long_copies {
             (30, 30)
         } else {
             (3, 5)
         };
-        if self.rng.u8(..deletes_one_in) == 0 {
+        if !long_copies && self.rng.u8(..deletes_one_in) == 0 {
             let follower = *self.rng.choice(&partition.replicas)? as usize;
             let range = process.broker.committed_range(TOPIC, 0)?;
             // A deletion near the end passes the followers that are down.
@@ -90,16 +91,14 @@ impl World {
                 &DeleteRecordsRequest { topics, timeout_ms },
             ));
         }
-        let text = self.now().to_string();
-        let record = |_| NewRecord {
+        let keys = (0..records).map(|index| self.now() + if long_copies { index } else { 0 });
+        let keys = Vec::from_iter(keys.map(|key| key.to_string()));
+        let records = keys.iter().enumerate().map(|(index, key)| NewRecord {
             timestamp: 0,
-            key: Some(text.as_bytes()),
-            value: Some(text.as_bytes()),
-        };
-        let batch = build_batch(
-            &(0..records).map(record).collect::<Vec<_>>(),
-            ProducerStamp::NONE,
-        );
+            key: Some(key.as_bytes()),
+            value: (!long_copies || index > 0).then_some(key.as_bytes()),
+        });
+        let batch = build_batch(&Vec::from_iter(records), ProducerStamp::NONE);
         let partitions = vec![ProducePartition {
             index: 0,
             records: Some(batch.into()),

@@ -261,10 +261,6 @@ impl World {
         if classic.any(|it| it.partitions(self.now()).is_some())
             && consumers.iter().any(|it| it.epoch > 0)
         {
-            assert!(
-                self.kind.metadata.allows_mixed_groups || self.nodes.len() == 1,
-                "upgrade: a group is mixed although an older broker could coordinate it"
-            );
             self.counters.add("responses to a mixed group");
         }
         let owned = self.owned_partitions();

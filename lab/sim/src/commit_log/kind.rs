@@ -108,7 +108,6 @@ impl Kind for CommitLog {
         "stale disks in an outage",
         "cleaned ranges checked",
         "user changes acknowledged",
-        "user changes refused before an upgrade",
         "logins of stored users",
         "logins refused",
         "connections closed with their password",
@@ -320,9 +319,8 @@ impl Kind for CommitLog {
                 longest_timeout: parameters.longest_timeout(),
             },
             group: Some(GroupConfig {
-                feature_level: parameters.feature_level,
+                feature_level: quorate_commit_log_core::cluster::FEATURE_LEVEL,
                 upgrade_at: parameters.upgrade_at,
-                upgrade_levels: parameters.upgrade_levels(),
                 network: parameters.raft_network,
                 counts_snapshots: true,
                 replays_replies: true,

@@ -3,7 +3,6 @@
 
 use fastrand::Rng;
 use quorate_commit_log_core::Tuning;
-use quorate_commit_log_core::cluster::FEATURE_LEVEL;
 
 use crate::harness::{DataShape, FaultMix, FaultRates, draw_run_length, draw_size};
 use crate::queue::{Time, ms};
@@ -84,6 +83,9 @@ pub struct Parameters {
     pub transactions: bool,
     /// An `acks=1` producer runs beside the others, and deletes records.
     pub bulk_client: bool,
+    /// That producer deletes nothing, and writes new keys and tombstones instead. On a slow link,
+    /// a copy of its log then takes longer than the time between two compactions.
+    pub long_copies: bool,
     /// Volumes run full.
     pub full_volumes: bool,
     /// Consumers form a group, and a topic is deleted again and again.
@@ -94,9 +96,7 @@ pub struct Parameters {
     pub offsets_retention: Option<Time>,
     /// Retention deletes the records of transactions as early as it may.
     pub expires_transactions: bool,
-    /// The feature level of the brokers.
-    pub feature_level: u32,
-    /// When it is enabled. Until then the cluster is [`Self::upgrade_levels`] lower.
+    /// When the newest feature level is enabled. Until then the cluster is one lower.
     pub upgrade_at: Time,
     /// An administrator scales the cluster, changes topics and restarts brokers.
     pub administration: bool,
@@ -133,15 +133,6 @@ pub enum GroupProtocol {
 }
 
 impl Parameters {
-    /// Stored users and declared factors begin at level 6, which must refuse them.
-    pub fn upgrade_levels(&self) -> u32 {
-        if self.feature_level > 6 && (self.stored_users || self.declares_factor) {
-            self.feature_level - 6
-        } else {
-            1
-        }
-    }
-
     /// The number of Raft voters, which are the first brokers.
     pub fn voters(&self) -> usize {
         match self.brokers {
@@ -183,7 +174,11 @@ impl Parameters {
     /// About how many bytes the clients write per second, at most.
     fn write_rate(&self, shape: DataShape) -> u64 {
         let producers = self.producers as u64 * 130 * ms(1000) / self.think_time;
-        let bulk = if shape.is_large { 30_000 } else { 5000 };
+        let bulk = if shape.is_large || self.long_copies {
+            30_000
+        } else {
+            5000
+        };
         let others = u64::from(self.transactions) * 15_000 + 5000;
         producers + u64::from(self.bulk_client) * bulk + others
     }
@@ -242,15 +237,8 @@ impl Parameters {
         };
         let pauses = delays.enables(rng);
         let upgrades = rng.u8(..5) == 0;
-        // Level 6 enables mixed groups, and level 7 stored users and declared replication factors.
-        let feature_level = if upgrades && group == Some(GroupProtocol::Mixed) {
-            6
-        } else {
-            FEATURE_LEVEL
-        };
-        let one_in = if upgrades { 3 } else { 8 };
-        let stored_users = rng.u8(..one_in) == 0;
-        let declares_factor = feature_level > 6 && brokers > 1 && !is_slow && rng.u8(..one_in) == 0;
+        let stored_users = rng.u8(..7) == 0;
+        let declares_factor = brokers > 1 && !is_slow && rng.u8(..7) == 0;
         // A snapshot is restored only after the cluster has settled again.
         let settle_time = if stale_disks { ms(1000) } else { 0 };
         let mut parameters = Parameters {
@@ -292,13 +280,13 @@ impl Parameters {
             clock_skew: rng.u8(..3) == 0,
             transactions,
             bulk_client: shape.is_large || administration || focus == 7,
+            long_copies: false,
             // A coordinator on a full volume continues without storing its groups.
             full_volumes: !waits && !loses_volume && group.is_none() && mix.enables(rng),
             group,
             member_restarts: rng.u8(..4) > 0,
             offsets_retention: (!transactions && rng.bool()).then(|| ms(rng.u64(100..500))),
             expires_transactions: transactions && rng.u8(..5) == 0,
-            feature_level,
             upgrade_at: if upgrades { ms(rng.u64(500..1200)) } else { 0 },
             administration,
             stored_users,
@@ -325,7 +313,14 @@ impl Parameters {
             },
             small_raft_limits: !is_calm && rng.bool(),
         };
-        if !is_calm && rng.u8(..if loses_volume { 2 } else { 6 }) == 0 {
+        if !is_calm && brokers > 1 && focus == 7 && rng.u8(..3) == 0 {
+            parameters.long_copies = true;
+            parameters.compacts = true;
+            parameters.crashes = true;
+            // A follower that fetches less often does not keep tombstones from expiring.
+            parameters.max_replica_lag = ms(300);
+        }
+        if parameters.long_copies || !is_calm && rng.u8(..if loses_volume { 2 } else { 6 }) == 0 {
             parameters.transfer_rate = Some(parameters.write_rate(shape) * rng.u64(2..=4));
             let max = parameters.max_response_bytes();
             let tuning = &mut parameters.tuning;

@@ -3,7 +3,6 @@
 use anyhow::Result;
 use bytes::Bytes;
 use fastrand::Rng;
-use quorate_commit_log_core::cluster::FEATURE_LEVEL;
 use quorate_kafka::apis::*;
 use quorate_kafka::{Batch, ErrorCode, NewRecord, ProducerStamp, build_batch};
 use quorate_lab_plan::{FaultAction, Plan, Workload, WorkloadName, Writes};
@@ -64,6 +63,7 @@ impl Target for CommitLog {
             clock_skew: false,
             transactions: false,
             bulk_client: false,
+            long_copies: false,
             full_volumes: plan.actions().contains(&FaultAction::DiskFull),
             group: None,
             commits_offsets: true,
@@ -77,7 +77,6 @@ impl Target for CommitLog {
             small_raft_limits: false,
             offsets_retention: None,
             expires_transactions: false,
-            feature_level: FEATURE_LEVEL,
             upgrade_at: 0,
             stored_users: false,
             declares_factor: false,
@@ -91,7 +90,6 @@ impl Target for CommitLog {
             .as_mut()
             .expect("the brokers have a Raft group");
         (group.members, group.upgrade_at) = (kind.parameters.voters(), 0);
-        group.feature_level = FEATURE_LEVEL;
         Ok(Setup {
             kind,
             config,

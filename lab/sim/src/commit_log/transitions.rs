@@ -252,16 +252,9 @@ impl World {
 
     /// Checks that the previous version could read the metadata until the upgrade is complete.
     pub(super) fn check_feature_level(&mut self, command: &Command) {
-        let needed = match command {
-            Command::EnableMixedGroups(_) => 6,
-            Command::AlterScramUser(_) | Command::SetReplicationFactor(_) => 7,
-            Command::BeginRequest(_) => 8,
-            _ => 0,
-        };
         let is_upgrading = self.now() < self.kind.parameters.upgrade_at;
-        let lacking = u32::from(is_upgrading) * self.kind.parameters.upgrade_levels();
         assert!(
-            needed <= self.kind.parameters.feature_level - lacking,
+            !(is_upgrading && matches!(command, Command::BeginRequest(_))),
             "upgrade: the metadata uses a feature level that is not enabled: {command:?}"
         );
         self.counters

@@ -7,14 +7,9 @@ use quorate_kafka::{Reader, Value, Version, Writer};
 use quorate_store::{FileSystem, LogError, atomic_file};
 
 /// The format version that is written. A later field declares its first version. Format 1 had standalone brokers only, and format
-/// 3 added unverified replicas. Inter-broker messages use the same version numbers.
-pub const FORMAT: u32 = 3;
-/// The format of feature level 5. It is written only where its fields are in use, so that an upgrade can be rolled back until then.
-pub const LEVEL_5_FORMAT: u32 = 4;
-/// The format of feature level 6 and of restored topics. It too is written only where needed.
-pub const LEVEL_6_FORMAT: u32 = 5;
-/// The format of metadata with SCRAM users, which need feature level 7.
-pub const LATEST_FORMAT: u32 = 6;
+/// 3 added unverified replicas, 4 transactions, ACLs, quotas and reassignments, 5 restored topics, and 6 SCRAM users. Inter-broker
+/// messages use the same version numbers. A new format may be written only at a feature level that all brokers support.
+pub const FORMAT: u32 = 6;
 
 fn version(format: u32) -> Version {
     Version::new(format as i16, i16::MAX)
@@ -22,19 +17,9 @@ fn version(format: u32) -> Version {
 
 /// Replaces a document, durably.
 pub fn write(disk: &dyn FileSystem, path: &Path, document: &impl Value) -> Result<(), LogError> {
-    write_as(FORMAT, disk, path, document)
-}
-
-/// Like [`write`], in the given format.
-pub fn write_as(
-    format: u32,
-    disk: &dyn FileSystem,
-    path: &Path,
-    document: &impl Value,
-) -> Result<(), LogError> {
     let mut writer = Writer::default();
-    document.write(&mut writer, version(format));
-    Ok(atomic_file::write(disk, path, format, &writer.content())?)
+    document.write(&mut writer, version(FORMAT));
+    Ok(atomic_file::write(disk, path, FORMAT, &writer.content())?)
 }
 
 /// Reads a document; `None` if the file does not exist.
@@ -47,7 +32,7 @@ pub fn read<T: Value>(disk: &dyn FileSystem, path: &Path) -> Result<Option<T>, L
         offset: 0,
         why: reason,
     };
-    if format > LATEST_FORMAT {
+    if format > FORMAT {
         let reason = format!("format {format} is not supported; a newer build wrote it");
         return Err(corrupt(reason));
     }

@@ -1,5 +1,5 @@
 //! Requests that only brokers send, for backups, declarations and the HTTP API. They are relayed
-//! like Kafka requests and are not advertised. An older broker leaves them unanswered.
+//! like Kafka requests and are not advertised.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;

@@ -85,8 +85,8 @@ quorate_planted::bugs! {
     MissingLogIsTrusted,
     /// A declared replication factor below `min.insync.replicas` is applied.
     FactorLowersMinIsr,
-    /// SCRAM users are stored at feature level 6, which older brokers cannot read.
-    StoresUsersBeforeUpgrade,
+    /// Applied requests are recorded at feature level 7, which the previous release cannot read.
+    RecordsRequestsBeforeUpgrade,
     /// A new password of a stored user is acknowledged but not stored.
     KeepsOldPassword,
     /// A connection stays open after its stored password has changed.

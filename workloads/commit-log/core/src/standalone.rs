@@ -92,8 +92,7 @@ impl StandaloneController {
         let response =
             MetadataMachine::run(&mut state, &mut AppliedRequests::default(), commands).ok()?;
         if state.version != self.state.version {
-            document::write_as(
-                state.format(),
+            document::write(
                 &*self.disk,
                 Path::new(standalone_metadata::METADATA_FILE),
                 &state,

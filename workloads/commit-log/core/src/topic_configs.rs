@@ -1,7 +1,6 @@
-//! The topic configs that are switches, and the feature level that a config needs.
+//! The topic configs that are switches.
 
 use quorate_kafka::apis::ConfigEntry;
-use quorate_topic_configs::OTHER_CONFIGS;
 
 use crate::Millis;
 
@@ -48,18 +47,5 @@ impl Switch {
             self.default
         };
         (self.name, value.into())
-    }
-}
-
-/// Whether a broker of feature level 3 rejects this setting. It would then ignore all settings of the topic.
-pub fn needs_level_4(setting: &ConfigEntry) -> bool {
-    let Some(value) = setting.value.as_deref() else {
-        return false;
-    };
-    match setting.name.as_str() {
-        "compression.type" => value != "producer",
-        "preallocate" | "unclean.leader.election.enable" => value != "false",
-        "flush.messages" => value != "1" && !UNFLUSHED.is_on(std::slice::from_ref(setting)),
-        name => OTHER_CONFIGS.iter().any(|one| one.name == name),
     }
 }

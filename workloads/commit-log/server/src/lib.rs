@@ -40,7 +40,7 @@ const KIND: Kind = Kind {
     feature_level: quorate_commit_log_core::cluster::FEATURE_LEVEL,
     // The data thread ticks several times per second.
     stalled_after: Duration::from_secs(30),
-    // Earlier releases start without the peer name in their certificate, and a single broker does not need it.
+    // A single broker does not need the peer name in its certificate.
     requires_peer_name: false,
 };
 

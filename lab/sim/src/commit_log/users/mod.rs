@@ -114,9 +114,6 @@ impl World {
                 );
                 self.counters.add("user changes acknowledged");
             }
-            ErrorCode::UNSUPPORTED_VERSION => {
-                self.counters.add("user changes refused before an upgrade")
-            }
             ErrorCode::RESOURCE_NOT_FOUND if change.password.is_none() => {}
             ErrorCode::REQUEST_TIMED_OUT => {}
             error => panic!("users: {change:?} gets {error:?}"),

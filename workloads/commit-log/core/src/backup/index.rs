@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use quorate_kafka::DecodeError;
 
+use crate::Offset;
 use crate::cluster::{ClusterMetadata, LogEnd, wire};
 use crate::internal_apis::LogDescription;
-use crate::{Offset, document};
 
 /// A smaller last chunk is replaced when its log grows, so that frequent backups leave few objects.
 const MIN_CHUNK_BYTES: i64 = 256 << 10;
@@ -45,9 +45,7 @@ quorate_kafka::message! {
 impl BackupIndex {
     /// Encodes it with a format version.
     pub fn encode(&self) -> Bytes {
-        // Earlier releases can restore a backup that needs no later format.
-        let format = self.metadata.format().max(document::LEVEL_6_FORMAT);
-        wire::encode_as(format, self)
+        wire::encode(self)
     }
 
     /// Decodes an index.

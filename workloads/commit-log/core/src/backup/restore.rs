@@ -101,8 +101,7 @@ pub fn restore(
     for topic in metadata.topics.values_mut() {
         topic.restored_at = clock();
     }
-    Ok(document::write_as(
-        metadata.format(),
+    Ok(document::write(
         &**disk,
         Path::new(METADATA_FILE),
         &metadata,
@@ -117,7 +116,6 @@ fn initial_metadata(original: &ClusterMetadata, settings: &Settings) -> ClusterM
         brokers: Default::default(),
         size: Default::default(),
         rebalance: Default::default(),
-        allows_mixed_groups: false,
         ..original.clone()
     };
     for topic in metadata.topics.values_mut() {

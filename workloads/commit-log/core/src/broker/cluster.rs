@@ -96,10 +96,6 @@ impl Broker {
     /// Tells all live brokers the state of the metadata group, which this broker leads.
     pub fn publish_quorum(&mut self, quorum: &Quorum) {
         let metadata = self.lifecycle.metadata();
-        if !metadata.has_level_5() {
-            // An older broker does not know `Message::Quorum`.
-            return;
-        }
         for to in metadata
             .brokers
             .keys()

@@ -36,11 +36,7 @@ impl Broker {
 
     pub(super) fn publish_external_address(&mut self) {
         let metadata = self.lifecycle.metadata();
-        let Some(address) = self
-            .external_address()
-            .filter(|_| metadata.has_level_5())
-            .cloned()
-        else {
+        let Some(address) = self.external_address().cloned() else {
             return;
         };
         let others = metadata

@@ -41,8 +41,7 @@ impl Broker {
         then: Callback,
         now: Millis,
     ) {
-        let metadata = self.cluster_metadata();
-        if !metadata.is_live(to) || to != self.settings.broker && !metadata.has_level_5() {
+        if !self.cluster_metadata().is_live(to) {
             return;
         }
         self.relay.last_number += 1;

@@ -18,6 +18,7 @@ use super::state::{
     APPLIED_REQUESTS_LEVEL, BeginRequest, BrokerSession, ClusterMetadata, Command, Outcome,
     level_of,
 };
+use crate::planted::planted;
 use crate::tuning::Tuning;
 
 /// Limit on queued requests. Further ones are dropped, and the broker retries.
@@ -159,7 +160,8 @@ impl Controller {
     }
 
     fn records_requests(&self) -> bool {
-        self.is_replicated && self.level >= APPLIED_REQUESTS_LEVEL
+        self.is_replicated
+            && (self.level >= APPLIED_REQUESTS_LEVEL || planted!(RecordsRequestsBeforeUpgrade))
     }
 
     fn set_leader(&mut self, leader: Option<i32>, now: Duration) {
@@ -352,12 +354,8 @@ impl Controller {
         commands.extend(self.fencing_commands(now));
         commands.append(&mut self.one_way_commands);
         commands.extend(self.preferred_elections(now));
-        if self.level >= 5 && commands.is_empty() {
+        if commands.is_empty() {
             commands = self.state.rebalance_commands(self.rebalances);
-        }
-        // A standalone broker needs no record, and keeps a format that the last release can read.
-        if self.level >= 6 && self.state.brokers.len() > 1 && !self.state.allows_mixed_groups {
-            commands.push(Command::EnableMixedGroups(Default::default()));
         }
         if commands.is_empty() {
             return;
@@ -387,8 +385,10 @@ impl Controller {
             false => self.session_timeout * STABLE_SESSION_TIMEOUTS - self.session_timeout / 4,
         };
         self.stable_since = Some(now - stable_for);
-        let commands = imbalanced.into_iter().map(Command::ElectPreferred);
-        commands.filter(|one| one.level() <= self.level).collect()
+        imbalanced
+            .into_iter()
+            .map(Command::ElectPreferred)
+            .collect()
     }
 
     /// Commands that fence expired brokers and unfence returned ones.
@@ -432,7 +432,7 @@ mod tests {
     use super::super::message::BrokerHeartbeat;
     use super::super::scram::AlterScramUser;
     use super::super::state::{
-        AlterIsr, BrokerRegistration, CreateTopic, Elect, FEATURE_LEVEL, Register,
+        AlterIsr, BrokerRegistration, CreateTopic, FEATURE_LEVEL, MIN_FEATURE_LEVEL, Register,
     };
     use super::*;
 
@@ -597,32 +597,15 @@ mod tests {
     }
 
     #[test]
-    fn a_command_is_refused_until_the_feature_level_allows_it() {
+    fn a_command_above_the_feature_level_is_refused() {
         let mut world = World::new();
-        let elect = || Command::ElectPreferred(Elect { topic: 7, index: 0 });
         let known = world.state.version;
-        world.step(Input::Level(1));
-        let refused = world.request(1, elect());
+        world.step(Input::Level(MIN_FEATURE_LEVEL));
+        let refused = world.request(1, Command::BeginRequest(BeginRequest::default()));
         assert_eq!(refused.error, ErrorCode::UNSUPPORTED_VERSION);
         let error_message = refused.message.unwrap();
-        assert!(error_message.contains("feature level 2"), "{error_message}");
+        assert!(error_message.contains("feature level 8"), "{error_message}");
         assert_eq!(world.state.version, known);
-        world.step(Input::Level(FEATURE_LEVEL));
-        let outcome = world.request(1, elect());
-        assert_eq!(outcome.error, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
-    }
-
-    #[test]
-    fn mixed_groups_and_their_format_wait_for_level_6() {
-        let mut world = World::new();
-        for (level, expected) in [(5, (false, 4)), (6, (true, 5))] {
-            world.step(Input::Level(level));
-            world.heartbeat(0);
-            assert_eq!(
-                (world.state.allows_mixed_groups, world.state.format()),
-                expected
-            );
-        }
     }
 
     #[test]
@@ -668,12 +651,6 @@ mod tests {
             isr: [(0, 1), (1, 1)].into(),
         };
         world.request(other.leader, Command::AlterIsr(sync));
-        world.step(Input::Level(1));
-        assert!(
-            waits(&mut world) >= SESSION_TIMEOUT * 3 * STABLE_SESSION_TIMEOUTS,
-            "the feature level is too low"
-        );
-        world.step(Input::Level(FEATURE_LEVEL));
         assert!(waits(&mut world) <= SESSION_TIMEOUT * (STABLE_SESSION_TIMEOUTS + 1));
         assert_eq!(partition_state(&world).leader, first);
     }

@@ -18,7 +18,7 @@ impl Fixture {
         let mut this = Self(Controller::new(0, Duration::from_secs(1), Duration::ZERO));
         for input in [
             leader(0),
-            Input::Level(4),
+            Input::Level(state::MIN_FEATURE_LEVEL),
             Input::State(Arc::new(ClusterMetadata {
                 version: 1,
                 ..state

@@ -6,8 +6,8 @@ use quorate_multi_raft_core::{MIN_INDEX_JUMP, StateMachine, Txn, undecodable};
 use quorate_store::StateError;
 
 use super::applied_requests::AppliedRequests;
-use super::state::{ClusterMetadata, Command, Outcome, format_of, level_of};
-use super::wire::{decode, encode, encode_as};
+use super::state::{ClusterMetadata, Command, MIN_FEATURE_LEVEL, Outcome, level_of};
+use super::wire::{decode, encode};
 
 const STATE: &[u8] = b"state";
 const REQUESTS: &[u8] = b"requests";
@@ -21,7 +21,7 @@ pub struct MetadataMachine;
 impl MetadataMachine {
     /// Encodes a batch of commands.
     pub fn encode(commands: &Vec<Command>) -> Bytes {
-        encode_as(format_of(commands), commands)
+        encode(commands)
     }
 
     /// Applies an encoded batch and returns the encoded outcomes.
@@ -69,13 +69,17 @@ impl StateMachine for MetadataMachine {
             txn.put(REQUESTS, encode(&requests));
         }
         if state.version != before {
-            txn.put(STATE, encode_as(state.format(), &state));
+            txn.put(STATE, encode(&state));
         }
         Ok(response)
     }
 
     fn required_level(&self, command: &Bytes) -> Result<u32, StateError> {
         Ok(level_of(&decode_batch(command.clone())?))
+    }
+
+    fn min_level(&self) -> u32 {
+        MIN_FEATURE_LEVEL
     }
 
     /// The metadata is small, and deleting topics or shortening their retention depends on it.
@@ -101,7 +105,7 @@ impl StateMachine for MetadataMachine {
             partition.epoch += LEADER_EPOCH_JUMP;
             partition.revision += i64::from(LEADER_EPOCH_JUMP);
         }
-        txn.put(STATE, encode_as(state.format(), &state));
+        txn.put(STATE, encode(&state));
         Ok(())
     }
 
@@ -128,7 +132,7 @@ mod tests {
     use quorate_multi_raft_core::conformance::{assert_stops_at_command, assert_stops_at_state};
     use quorate_multi_raft_core::{Refused, check_command};
 
-    use super::super::state::Elect;
+    use super::super::state::BeginRequest;
     use super::*;
 
     fn known() -> Bytes {
@@ -153,15 +157,22 @@ mod tests {
     }
 
     #[test]
+    fn a_batch_in_an_earlier_format_is_decoded() {
+        let allocate = vec![Command::AllocateProducerIds(Default::default())];
+        let earlier = [&[0, 3][..], &MetadataMachine::encode(&allocate)[2..]].concat();
+        assert_eq!(decode_batch(earlier.into()).unwrap(), allocate);
+    }
+
+    #[test]
     fn a_command_above_the_feature_level_is_refused() {
-        let elect = Command::ElectPreferred(Elect { topic: 7, index: 0 });
+        let begin = Command::BeginRequest(BeginRequest::default());
         let batch =
-            MetadataMachine::encode(&vec![Command::Bootstrap(ClusterMetadata::default()), elect]);
+            MetadataMachine::encode(&vec![Command::Bootstrap(ClusterMetadata::default()), begin]);
         let refused = Refused::TooNew {
-            needed: 2,
-            level: 1,
+            needed: 8,
+            level: 7,
         };
-        assert_eq!(check_command(&MetadataMachine, &batch, 1), Err(refused));
-        assert_eq!(check_command(&MetadataMachine, &batch, 2), Ok(2));
+        assert_eq!(check_command(&MetadataMachine, &batch, 7), Err(refused));
+        assert_eq!(check_command(&MetadataMachine, &batch, 8), Ok(8));
     }
 }

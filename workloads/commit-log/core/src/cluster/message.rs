@@ -10,11 +10,11 @@ use bytes::Bytes;
 use quorate_kafka::DecodeError;
 use quorate_kafka::apis::Quorum;
 
-use super::state::{ClusterMetadata, Command, Outcome, format_of};
+use super::state::{ClusterMetadata, Command, Outcome};
 use super::transaction_message::{
     MarkersWritten, TransactionVerified, VerifyTransaction, WriteMarkers,
 };
-use super::wire::{choice, decode, encode, encode_as};
+use super::wire::{choice, decode, encode};
 
 quorate_kafka::message! {
     /// A message with its sender.
@@ -179,13 +179,13 @@ choice! {
         10 WriteMarkers(WriteMarkers),
         /// Leader to transaction coordinator.
         11 MarkersWritten(MarkersWritten),
-        /// The metadata group's leader to all brokers, from feature level 5.
+        /// The metadata group's leader to all brokers.
         12 Quorum(Quorum),
-        /// Broker to broker, from feature level 5.
+        /// Broker to broker.
         13 RelayRequest(RelayRequest),
         /// Its response.
         14 RelayResponse(RelayResponse),
-        /// A broker with an external listener to all others, from feature level 5.
+        /// A broker with an external listener to all others.
         15 ExternalAddress(ExternalAddress),
     }
 }
@@ -212,11 +212,7 @@ impl Message {
 impl Envelope {
     /// Encodes the envelope.
     pub fn encode(&self) -> Bytes {
-        match &self.message {
-            Message::Metadata(state) => encode_as(state.format(), self),
-            Message::Request(request) => encode_as(format_of(&request.commands), self),
-            _ => encode(self),
-        }
+        encode(self)
     }
 
     /// Decodes an envelope.

@@ -1,5 +1,4 @@
-//! The messages between transaction coordinators and partition leaders. Brokers send them only once transactions are enabled,
-//! which needs feature level 5.
+//! The messages between transaction coordinators and partition leaders. Brokers send them only once transactions are enabled.
 
 use quorate_kafka::{ErrorCode, Marker};
 

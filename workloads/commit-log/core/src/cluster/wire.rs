@@ -17,22 +17,17 @@ const fn version(format: i16) -> Version {
 
 /// Encodes a value after the format version.
 pub fn encode(value: &impl Value) -> Bytes {
-    encode_as(document::FORMAT, value)
-}
-
-/// Like [`encode`], in the given format.
-pub fn encode_as(format: u32, value: &impl Value) -> Bytes {
-    let (mut writer, format) = (Writer::default(), format as i16);
-    format.write(&mut writer, version(format));
-    value.write(&mut writer, version(format));
+    let mut writer = Writer::default();
+    FORMAT.write(&mut writer, version(FORMAT));
+    value.write(&mut writer, version(FORMAT));
     writer.content().into()
 }
 
-/// Decodes the output of [`encode`].
+/// Decodes the output of [`encode`], in this or an earlier format.
 pub fn decode<T: Value>(bytes: Bytes) -> Result<T, DecodeError> {
     let mut reader = Reader::new(bytes, MAX_ELEMENTS);
     let format = i16::read(&mut reader, version(FORMAT))?;
-    if !(1..=document::LATEST_FORMAT as i16).contains(&format) {
+    if !(1..=FORMAT).contains(&format) {
         return Err(DecodeError::UnknownType);
     }
     let value = T::read(&mut reader, version(format))?;

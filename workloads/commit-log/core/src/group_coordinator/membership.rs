@@ -38,17 +38,11 @@ impl GroupCoordinator {
             true => SOFT_LIMIT_BYTES,
             false => HARD_LIMIT_BYTES,
         };
-        let mut allowed = if request.group.is_empty() {
+        let allowed = if request.group.is_empty() {
             Err(ErrorCode::INVALID_GROUP_ID)
         } else {
             self.check_coordinator(replicas, &request.group)
         };
-        if self
-            .consumer_group(&request.group)
-            .is_some_and(|it| it.record(&request.member).is_none())
-        {
-            allowed = allowed.and(self.check_mixed_groups(replicas));
-        }
         if let Err(error) = allowed.and(self.check_group_memory(max_bytes)) {
             return Some(JoinGroupResponse {
                 error,

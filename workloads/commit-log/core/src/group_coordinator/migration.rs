@@ -10,14 +10,6 @@ use crate::groups::Group;
 use crate::replica_manager::ReplicaManager;
 
 impl GroupCoordinator {
-    /// Checks that no older broker can become the coordinator. It would give the classic members of
-    /// a mixed group a fatal error. Clients retry this error, so the new member waits instead.
-    pub(super) fn check_mixed_groups(&self, replicas: &ReplicaManager) -> Result<(), ErrorCode> {
-        (self.settings.brokers == 1 || replicas.metadata().allows_mixed_groups)
-            .then_some(())
-            .ok_or(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)
-    }
-
     /// Converts a classic group, if there is one. The caller stores both groups.
     pub(super) fn upgrade_group(
         &mut self,
@@ -26,9 +18,6 @@ impl GroupCoordinator {
         name: &str,
         now: Millis,
     ) -> Result<(), ErrorCode> {
-        if self.groups.get(name).is_some_and(|it| !it.is_empty()) {
-            self.check_mixed_groups(replicas)?;
-        }
         let Some(classic) = self.groups.get_mut(name) else {
             return Ok(());
         };

@@ -23,7 +23,6 @@ use super::tail::Summary;
 use super::{Log, position};
 use crate::Offset;
 use crate::cluster::wire;
-use crate::document::LEVEL_5_FORMAT;
 
 const FILE: &str = "partial.summary";
 /// The segment must grow by this multiple of the file's size, which bounds the cost of rewriting it.
@@ -84,7 +83,7 @@ impl PartialSummary {
             Err(error) if error.kind() == ErrorKind::NotFound => disk.create(&path)?,
             opened => opened?,
         };
-        let content = wire::encode_as(LEVEL_5_FORMAT, self);
+        let content = wire::encode(self);
         let checksum = crc32fast::hash(&content).to_le_bytes();
         let length = (content.len() as u32).to_le_bytes();
         file.write_at(0, &[&checksum[..], &length, &content].concat())?;

@@ -46,17 +46,7 @@ impl Summary {
 
     /// Writes the summary file.
     pub fn write(&self, disk: &dyn FileSystem, dir: &Path, base: Offset) -> Result<(), LogError> {
-        let has_transactions = !self.aborted.is_empty()
-            || self
-                .producers
-                .iter()
-                .any(|one| one.transactional_offset >= 0);
-        let format = if has_transactions {
-            document::LEVEL_5_FORMAT
-        } else {
-            document::FORMAT
-        };
-        document::write_as(format, disk, &path(dir, base), self)
+        document::write(disk, &path(dir, base), self)
     }
 
     /// The last offsets of the batches in the idempotent producer state.

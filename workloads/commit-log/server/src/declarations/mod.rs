@@ -250,7 +250,8 @@ impl Reconciler {
                 .broker
                 .internal_request(other, 0, &DeclarationsVersionRequest {})
                 .await;
-            let version = version.with_context(|| format!("broker {other} does not report its declarations: it is unreachable, or older than 0.5.0"))?;
+            let version = version
+                .with_context(|| format!("broker {other} does not report its declarations"))?;
             if (version, Reverse(other)) > (self.version, Reverse(own)) {
                 return Ok(false);
             }

@@ -121,10 +121,7 @@ fn a_filter_selects_the_same_acls_to_describe_and_to_delete() {
         assert_eq!(deleted.results[0].acls.len(), count);
         assert_eq!(lab.request(admin, 3, &filter).resources, []);
         let metadata = lab.broker.cluster_metadata();
-        assert_eq!(
-            (metadata.acls.all().count(), metadata.format() == 3),
-            (5 - count, count == 5)
-        );
+        assert_eq!(metadata.acls.all().count(), 5 - count);
     }
 }
 

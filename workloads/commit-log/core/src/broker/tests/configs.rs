@@ -3,7 +3,6 @@
 use super::fetch::{compact, consume, write_keys};
 use super::produce::{at, set, write};
 use super::*;
-use crate::cluster::{Command, CreateTopic};
 
 const HOUR: Millis = 3_600_000;
 
@@ -66,17 +65,6 @@ fn ordinary_topic_configs_are_accepted_and_reported() {
     let own = own.filter(|one| one.source == ConfigSource::TOPIC);
     let own = own.map(|one| setting(&one.name, &one.value.unwrap()));
     assert_eq!(own.collect::<Vec<_>>(), settings);
-
-    let level = |one: &ConfigEntry| {
-        Command::CreateTopic(CreateTopic {
-            settings: vec![one.clone()],
-            ..CreateTopic::default()
-        })
-        .level()
-    };
-    assert!(settings[1..].iter().all(|one| level(one) == 4));
-    assert_eq!(level(&settings[0]), 0);
-    assert_eq!(level(&setting("compression.type", "producer")), 0);
 }
 
 #[test]

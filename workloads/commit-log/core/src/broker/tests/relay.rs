@@ -19,19 +19,16 @@ fn relay(lab: &mut Harness, to: i32, identity: Identity) -> Receiver<Bytes> {
 }
 
 #[test]
-fn a_request_is_relayed_only_to_a_live_broker_that_understands_it() {
+fn a_request_is_relayed_only_to_a_live_broker() {
     let mut lab = Harness::with_peers(&[&[7]]);
     lab.fence(9);
-    for (has_level_5, expected) in [(true, &[7, 8][..]), (false, &[7])] {
-        lab.publish(|it| it.rebalance.brokers = has_level_5.into());
-        for to in 7..=10 {
-            relay(&mut lab, to, Identity::default());
-        }
-        assert_eq!(
-            lab.recipients(|it| matches!(it, Message::RelayRequest(_))),
-            expected
-        );
+    for to in 7..=10 {
+        relay(&mut lab, to, Identity::default());
     }
+    assert_eq!(
+        lab.recipients(|it| matches!(it, Message::RelayRequest(_))),
+        [7, 8]
+    );
 }
 
 #[test]

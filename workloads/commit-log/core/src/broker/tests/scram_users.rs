@@ -6,7 +6,7 @@ use super::declarations::converge;
 use super::sasl::handshake;
 use super::*;
 use crate::backup::{BackupIndex, restore};
-use crate::cluster::{ClusterMetadata, Command};
+use crate::cluster::ClusterMetadata;
 
 type Alter = AlterUserScramCredentialsRequest;
 
@@ -101,7 +101,7 @@ fn a_stored_user_logs_in_until_its_credential_is_changed_or_deleted() {
 }
 
 #[test]
-fn stored_users_survive_a_restart_and_a_restore_and_only_they_need_the_new_format() {
+fn stored_users_survive_a_restart_and_a_restore() {
     let backup = |lab: &Harness| {
         let metadata = ClusterMetadata::clone(lab.broker.cluster_metadata());
         let logs = BTreeMap::new();
@@ -124,10 +124,6 @@ fn stored_users_survive_a_restart_and_a_restore_and_only_they_need_the_new_forma
         lab.secure();
         assert!(lab.scram_login("bob", Hash::Sha256, "right").is_some());
     }
-    lab.alter_users(&delete("bob", Hash::Sha256));
-    assert_eq!(lab.broker.cluster_metadata().format(), 3);
-    assert_eq!(backup(&lab)[..2], [0, 5]);
-    assert_eq!(Command::AlterScramUser(Default::default()).level(), 7);
 }
 
 #[test]

@@ -171,24 +171,21 @@ fn the_quorum_is_described_for_three_seconds_after_its_last_report() {
 }
 
 #[test]
-fn the_quorum_and_the_external_address_go_to_live_brokers_from_level_5() {
+fn the_quorum_and_the_external_address_go_to_live_brokers() {
     let mut lab = Harness::with_peers(&[&[7]]);
     lab.fence(9);
     lab.broker.set_external_address(ExternalAddress::default());
-    for (has_level_5, quorum, address) in [(true, vec![7, 8], vec![8]), (false, vec![], vec![])] {
-        lab.publish(|it| it.rebalance.brokers = has_level_5.into());
-        lab.broker.publish_quorum(&Quorum::default());
-        assert_eq!(
-            lab.recipients(|it| matches!(it, Message::Quorum(_))),
-            quorum
-        );
-        lab.now += 100;
-        lab.broker.tick(lab.now);
-        assert_eq!(
-            lab.recipients(|it| matches!(it, Message::ExternalAddress(_))),
-            address
-        );
-    }
+    lab.broker.publish_quorum(&Quorum::default());
+    assert_eq!(
+        lab.recipients(|it| matches!(it, Message::Quorum(_))),
+        [7, 8]
+    );
+    lab.now += 100;
+    lab.broker.tick(lab.now);
+    assert_eq!(
+        lab.recipients(|it| matches!(it, Message::ExternalAddress(_))),
+        [8]
+    );
 }
 
 #[test]

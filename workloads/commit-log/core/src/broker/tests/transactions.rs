@@ -305,11 +305,3 @@ fn retention_stops_at_an_open_transaction() {
     lab.advance(40_000);
     assert_eq!(lab.broker.committed_range("t", 0), Some(2..2));
 }
-
-#[test]
-fn the_metadata_keeps_its_old_format_until_transactions_are_used() {
-    let (mut lab, _) = Harness::with_groups();
-    assert_eq!(lab.broker.cluster_metadata().format(), 3);
-    lab.init("a");
-    assert_eq!(lab.restart().broker.cluster_metadata().format(), 4);
-}

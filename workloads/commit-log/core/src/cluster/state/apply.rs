@@ -174,7 +174,7 @@ quorate_kafka::message! {
         commands: i32,
     }
 
-    /// Records that all brokers support feature level 6.
+    /// Sets `allows_mixed_groups`. Only a controller of release 0.6.0 proposes it.
     struct EnableMixedGroups {}
 }
 
@@ -215,7 +215,7 @@ quorate_kafka::message! {
 
     /// The progress of rebalancing.
     struct Rebalance {
-        /// The broker count that it is for. It is 0 below feature level 5.
+        /// The broker count that it is for. It is 0 until there have been two brokers.
         brokers: i32,
         /// The planned moves, including the current round.
         remaining: i32,

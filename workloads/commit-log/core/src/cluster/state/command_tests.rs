@@ -1,4 +1,4 @@
-//! Tests of stale metadata commands, and of the commands' limits and feature levels.
+//! Tests of stale metadata commands, and of the commands' limits.
 
 use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::{Acl, QuotaAlteration, QuotaComponent, QuotaOperation};
@@ -95,35 +95,5 @@ fn a_cluster_has_at_most_10000_acls_and_10000_quotas() {
             };
             assert_eq!(state.apply(Command::AlterQuota(change)).error, expected);
         }
-    }
-}
-
-#[test]
-fn a_config_needs_the_feature_level_that_introduced_it() {
-    for (name, value, level) in [
-        ("retention.ms", "1", 0),
-        ("compression.type", "producer", 0),
-        ("compression.type", "lz4", 4),
-        ("preallocate", "false", 0),
-        ("preallocate", "true", 4),
-        ("flush.messages", "1", 0),
-        ("flush.messages", "2", 4),
-        ("segment.ms", "1", 4),
-        ("message.timestamp.type", "CreateTime", 0),
-        ("message.timestamp.type", "LogAppendTime", 3),
-    ] {
-        let settings = vec![ConfigEntry {
-            name: name.into(),
-            value: Some(value.into()),
-        }];
-        assert_eq!(
-            Command::CreateTopic(CreateTopic {
-                settings,
-                ..Default::default()
-            })
-            .level(),
-            level,
-            "{name}={value}"
-        );
     }
 }

@@ -36,7 +36,7 @@ pub use apply::{
     CreateAssigned, CreateTopic, Delete, PartitionLogEnd, Reassign, Rebalance, Register,
     ReplicaFailed, SetReplicationFactor,
 };
-pub use level::{APPLIED_REQUESTS_LEVEL, FEATURE_LEVEL, format_of, level_of};
+pub use level::{APPLIED_REQUESTS_LEVEL, FEATURE_LEVEL, MIN_FEATURE_LEVEL, level_of};
 pub use outcome::Outcome;
 pub use partition_id::PartitionId;
 pub use partition_state::{LogEnd, PartitionState};
@@ -61,7 +61,7 @@ quorate_kafka::message! {
         topics: BTreeMap<String, Topic>,
         /// The target broker count.
         size: TargetSize [3..],
-        /// Whether the transaction topic exists. Older builds would serve aborted records, and cannot read this metadata.
+        /// Whether the transaction topic exists.
         has_transactions: bool [4..],
         /// The ACLs.
         acls: Arc<acls::Acls> [4..],
@@ -69,7 +69,7 @@ quorate_kafka::message! {
         quotas: quotas::Quotas [4..],
         /// The progress of rebalancing.
         rebalance: Rebalance [4..],
-        /// Whether every broker can coordinate a group whose members use both group protocols.
+        /// Unused. A broker of release 0.6.0 waits for it before it mixes the protocols in a group.
         allows_mixed_groups: bool [5..],
         /// The users that clients have created through the admin API.
         scram_users: Arc<scram::ScramUsers> [6..],

@@ -111,8 +111,9 @@ impl ClusterMetadata {
             let load = loads.entry(best).or_default();
             load.replicas += 1;
             load.leaders += usize::from(replica_index == 0);
-            // Every broker must compute the same placement, and older builds go by the totals alone.
-            load.new_leaders += usize::from(replica_index == 0 && self.has_level_5());
+            // Log entries from before the first rebalance were placed by the totals alone, and must
+            // replay alike.
+            load.new_leaders += usize::from(replica_index == 0 && self.rebalance.brokers > 0);
             chosen.push(best);
         }
         Some(chosen)

@@ -66,7 +66,6 @@ mod tests {
         assert_eq!(topics, [7, 7]);
 
         let unclean = Command::ElectUnclean(Elect { topic: 8, index: 0 });
-        assert_eq!(unclean.level(), 4);
         let offline = |state: &super::ClusterMetadata| -> usize {
             (0..3)
                 .map(|id| state.partitions_without_live_replica(id))

@@ -12,12 +12,6 @@ pub(super) const MAX_MOVES: usize = 32;
 type Counts = BTreeMap<i32, i64>;
 
 impl ClusterMetadata {
-    /// Whether the controller has recorded that all brokers support feature level 5: automatic
-    /// rebalancing, relayed requests, and the messages about the quorum and external addresses.
-    pub fn has_level_5(&self) -> bool {
-        self.rebalance.brokers > 0
-    }
-
     /// The next round of moves, if one is due. Unless `is_enabled`, it only records the broker count.
     pub(crate) fn rebalance_commands(&self, is_enabled: bool) -> Vec<Command> {
         let brokers: Vec<_> = self

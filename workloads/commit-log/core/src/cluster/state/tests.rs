@@ -270,7 +270,6 @@ fn an_unflushed_topic_waits_for_all_candidates_before_an_election() {
         settings: vec![setting],
         ..AlterTopic::default()
     });
-    assert_eq!(alter.level(), 3);
     state.apply(alter);
     state.apply(fence(2));
     state.apply(after_outage(0, 1, 5));
