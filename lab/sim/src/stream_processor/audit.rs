@@ -10,9 +10,6 @@ use super::state::{CHECKPOINT, COMPACTION, MOVE, RESTORE, World};
 use super::volumes::index_of;
 use crate::harness::Phase;
 
-/// The feature level from which output is in order.
-const ORDERED_LEVEL: u32 = 2;
-
 /// The start of a metadata command.
 #[derive(Message)]
 struct Command {
@@ -79,10 +76,7 @@ impl World {
 
     pub(super) fn check_output(&mut self) {
         let kind = &mut self.kind;
-        kind.oracle.read_output(
-            &mut kind.brokers,
-            kind.metadata.assignment.level >= ORDERED_LEVEL,
-        );
+        kind.oracle.read_output(&mut kind.brokers);
         kind.oracle.check_group(&kind.brokers);
     }
 
@@ -180,11 +174,7 @@ impl World {
         if new.checkpoint != old.checkpoint {
             assert_eq!(new.checkpoint.epoch, old.checkpoint.epoch + 1);
             self.counters.add("checkpoints");
-            if old.assignment.level >= ORDERED_LEVEL {
-                kind.upgraded_epoch.get_or_insert(new.checkpoint.epoch);
-            }
-            kind.oracle
-                .on_checkpoint(&kind.state, old.assignment.level >= ORDERED_LEVEL);
+            kind.oracle.on_checkpoint(&kind.state);
         }
     }
 

@@ -33,9 +33,7 @@ impl World {
         // The API key follows the frame's length.
         if [PRODUCE, END_TXN].contains(&frame[5]) {
             self.in_progress(COMMIT, [at, at]);
-            if self.kind.parameters.is_exactly_once {
-                self.check_transaction_size(at, &frame);
-            }
+            self.check_transaction_size(&frame);
         }
         self.kind.last_call += 1;
         let id = std::mem::replace(&mut call.id, self.kind.last_call);
@@ -57,28 +55,15 @@ impl World {
         self.after(delay, Event::Call(call, attempt));
     }
 
-    /// On slow brokers, a transaction that grows with its epoch would time out forever. Only one
-    /// that may have begun at feature level 1 is exempt.
-    fn check_transaction_size(&mut self, at: usize, frame: &[u8]) {
+    /// On slow brokers, a transaction that grows with its epoch would time out forever.
+    fn check_transaction_size(&self, frame: &[u8]) {
         let parameters = &self.kind.parameters;
-        let process = self.nodes[at].process.as_mut().expect("the process runs");
-        let id = transactional_id(frame);
-        if frame[5] == END_TXN {
-            let epoch = process.worker.metadata().checkpoint.epoch;
-            if self.kind.upgraded_epoch.is_some_and(|it| it <= epoch) {
-                process.upgraded_producers.insert(id.to_vec());
-            }
-        } else if parameters.upgrade_at_ms.is_none() || process.upgraded_producers.contains(id) {
-            assert!(
-                frame.len() <= 2 * parameters.output_bytes + REQUEST_OVERHEAD,
-                "unbounded work: a transaction has {} bytes",
-                frame.len()
-            );
-            self.counters.add_if(
-                "transaction sizes checked after an upgrade",
-                parameters.upgrade_at_ms.is_some(),
-            );
-        }
+        assert!(
+            !parameters.is_exactly_once
+                || frame.len() <= 2 * parameters.output_bytes + REQUEST_OVERHEAD,
+            "unbounded work: a transaction has {} bytes",
+            frame.len()
+        );
     }
 
     fn is_call_lost(&mut self) -> bool {
@@ -139,16 +124,6 @@ fn decode_produce(frame: &[u8]) -> Option<ProduceRequest> {
     let request =
         ProduceRequest::read(&mut reader, Version::new(version, ProduceRequest::FLEXIBLE));
     Some(request.expect("the request decodes"))
-}
-
-/// The first field of a `Produce` or `EndTxn` request, which follows the header's client ID.
-fn transactional_id(frame: &[u8]) -> &[u8] {
-    let is_flexible = frame[7] >= if frame[5] == PRODUCE { 9 } else { 3 };
-    // Either a 16-bit length, or empty tagged fields and the length plus one.
-    let rest = &frame[14 + usize::from(frame[13])..];
-    let length = rest[1] as i8 - i8::from(is_flexible);
-    // It is null, with length -1, for a write outside a transaction.
-    &rest[2..][..length.max(0) as usize]
 }
 
 fn timeout(id: u64) -> Reply {

@@ -6,8 +6,6 @@ use fastrand::Rng;
 
 use super::input::{Class, Record};
 
-/// The feature level from which a job applies truncates.
-pub const TRUNCATE_LEVEL: u32 = 3;
 const PLACEHOLDER: &str = "__debezium_unavailable_value";
 /// The number of different values in the column `tag`.
 const TAGS: i64 = 5;

@@ -35,7 +35,6 @@ impl Kind for StreamProcessor {
         "members removed",
         "planned restarts",
         "feature levels raised in a running job",
-        "transaction sizes checked after an upgrade",
         "refused edits",
         "full volumes",
         "corrupt checkpoint files",
@@ -62,7 +61,6 @@ impl Kind for StreamProcessor {
         "hanging workers",
         "reports repeated by a keepalive",
         "truncates",
-        "truncates before their feature level",
         "placeholders",
     ];
     const OPERATIONS: &[&str] = &[ELECTION, CHECKPOINT, COMMIT, COMPACTION, MOVE, RESTORE];
@@ -120,7 +118,7 @@ impl Kind for StreamProcessor {
             max_wall_offset: ms(5000),
             nemesis: nemesis(&parameters, rng),
             group: Some(GroupConfig {
-                feature_level: parameters.final_level(),
+                feature_level: quorate_stream_processor_core::FEATURE_LEVEL,
                 counts_snapshots: true,
                 replays_replies: true,
                 delays_commit_notices: true,
@@ -139,7 +137,6 @@ impl Kind for StreamProcessor {
             call_loss: rng.u32(..40) * u32::from(parameters.has_failures && rng.bool()),
             checkpointed_at: 0,
             checkpoint_requests: Vec::new(),
-            upgraded_epoch: None,
             recovery: None,
             pin_tested_at: None,
             has_been_silent: false,

@@ -23,7 +23,7 @@ use super::upserts::Upserts;
 enum Sequence {
     /// See [`super::queries::Order`].
     Stream(i32),
-    /// The rows of one key in a stream, at any feature level.
+    /// The rows of one key in a stream.
     Key(i32, i64),
     /// The backlog of all input partitions, and then the other events.
     Backlog,
@@ -44,9 +44,8 @@ pub struct Oracle {
     pub input: Vec<InputPartition>,
     /// One for each query.
     outputs: Vec<Output>,
-    /// The offsets of the last checkpoint, and of the last one at feature level 1.
+    /// The offsets of the last checkpoint.
     pub checkpointed: Offsets,
-    unordered: Offsets,
     /// The offsets of the savepoint from which the job continues.
     restored: Offsets,
     /// The latest result of [`Query::Tumble`].
@@ -70,7 +69,6 @@ impl Oracle {
                 .map(|_| Output::default())
                 .collect(),
             checkpointed: Offsets::new(),
-            unordered: Offsets::new(),
             restored: Offsets::new(),
             closed_window: None,
             has_restarted: false,
@@ -120,8 +118,8 @@ impl Oracle {
         self.input.iter().map(offset_of).collect()
     }
 
-    /// Follows a completed checkpoint. `is_ordered` is whether its epoch had feature level 2.
-    pub fn on_checkpoint(&mut self, state: &CheckpointState, is_ordered: bool) {
+    /// Follows a completed checkpoint.
+    pub fn on_checkpoint(&mut self, state: &CheckpointState) {
         let offsets = self.offsets_of(state);
         assert!(
             self.checkpointed
@@ -131,9 +129,6 @@ impl Oracle {
             "the checkpoint's offsets fall from {:?} to {offsets:?}",
             self.checkpointed
         );
-        if !is_ordered {
-            self.unordered.clone_from(&offsets);
-        }
         self.checkpointed = offsets;
     }
 
@@ -157,7 +152,6 @@ impl Oracle {
             }
         }
         self.checkpointed.clone_from(&offsets);
-        self.unordered.clone_from(&offsets);
         self.restored = offsets;
     }
 
@@ -172,9 +166,8 @@ impl Oracle {
         }
     }
 
-    /// Reads the new output, and panics if it is wrong. `is_ordered` is whether the current epoch
-    /// has feature level 2.
-    pub fn read_output(&mut self, brokers: &mut Brokers, is_ordered: bool) {
+    /// Reads the new output, and panics if it is wrong.
+    pub fn read_output(&mut self, brokers: &mut Brokers) {
         for at in 0..self.outputs.len() {
             let query = self.parameters.script.queries[at];
             let topic = self.parameters.topic(query);
@@ -200,12 +193,12 @@ impl Oracle {
                 *offset = end.next;
             }
             if !appended.is_empty() {
-                self.check_rows(at, appended, is_ordered);
+                self.check_rows(at, appended);
             }
         }
     }
 
-    fn check_rows(&mut self, at: usize, rows: Vec<(i32, Row)>, is_ordered: bool) {
+    fn check_rows(&mut self, at: usize, rows: Vec<(i32, Row)>) {
         let Parameters {
             script,
             is_exactly_once,
@@ -219,7 +212,7 @@ impl Oracle {
             self.end_offsets()
         };
         let allowed = self.results(query, &offsets);
-        let unordered = self.results(query, &self.unordered);
+        let restored = self.results(query, &self.restored);
         let may_repeat = self.may_repeat();
         let output = &mut self.outputs[at];
         for (partition, row) in rows {
@@ -248,7 +241,7 @@ impl Oracle {
             if script.has_keyed_sinks || query.has_primary_key() {
                 advance(Sequence::Key(order.stream, row[0]), order.position);
             }
-            if is_ordered && !unordered.contains_key(&row) {
+            if !restored.contains_key(&row) {
                 advance(Sequence::Stream(order.stream), order.position);
                 if query == Query::Projection {
                     advance(Sequence::Backlog, order.position.min(backlog + 1));

@@ -5,7 +5,6 @@ use std::time::Duration;
 use fastrand::Rng;
 use quorate_stream_processor_core::{Config, FEATURE_LEVEL, WriteBackLimits};
 
-use super::changes::TRUNCATE_LEVEL;
 use super::queries::Query;
 use super::script::{Script, Start};
 use crate::harness::{DataShape, draw_size};
@@ -95,7 +94,7 @@ impl Parameters {
             ])
             .filter(|_| rng.u8(..8) == 0);
         let upgrade_at_ms = (rng.u8(..5) == 0).then(|| rng.u64(400..1200));
-        let script = Script::draw(final_level(upgrade_at_ms) >= TRUNCATE_LEVEL, rng);
+        let script = Script::draw(rng);
         // A seed with failures has a failure timeout in which no such load ends.
         let has_failures =
             slow != Some(Slow::Loads) && rng.u8(..if slow.is_some() { 2 } else { 6 }) > 0;
@@ -193,11 +192,6 @@ impl Parameters {
         }
     }
 
-    /// The feature level at the end of the run.
-    pub fn final_level(&self) -> u32 {
-        final_level(self.upgrade_at_ms)
-    }
-
     pub fn failure_timeout(&self) -> Duration {
         HEARTBEAT_INTERVAL * self.failure_heartbeats
     }
@@ -217,16 +211,10 @@ impl Parameters {
             batch_rows: self.batch_rows,
             batch_writes: self.batch_writes,
             min_chain_length: self.min_chain_length,
-            initial_level: self.final_level() - u32::from(self.upgrade_at_ms.is_some()),
+            initial_level: FEATURE_LEVEL - u32::from(self.upgrade_at_ms.is_some()),
             ..Config::new(name.into(), JOB_NAME.into(), incarnation)
         }
     }
-}
-
-/// An upgrade raises the level by one, from any earlier level.
-fn final_level(upgrade_at_ms: Option<u64>) -> u32 {
-    let upgrades = u64::from(FEATURE_LEVEL - 1);
-    FEATURE_LEVEL - upgrade_at_ms.map_or(0, |ms| (ms % upgrades) as u32)
 }
 
 /// The snapshots of a run have between a few bytes and a few kilobytes.

@@ -45,7 +45,6 @@ impl World {
             savepoint: None,
             is_draining: false,
             reports: Default::default(),
-            upgraded_producers: Default::default(),
         }
     }
 

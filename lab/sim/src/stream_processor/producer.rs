@@ -1,9 +1,8 @@
 //! The producer of the input.
 
 use quorate_kafka::NewRecord;
-use quorate_stream_processor_core::Metadata;
 
-use super::changes::{self, TRUNCATE_LEVEL};
+use super::changes;
 use super::input::{CHANGES, Class, DISORDER_MS, EVENTS, InputPartition, Record, VERSIONS};
 use super::parameters::Slow;
 use super::script::Start;
@@ -146,21 +145,10 @@ impl World {
         let key = self.draw_key();
         let class = changes::draw_class(&self.kind.oracle.input[at].records, key, &mut self.rng);
         let is_truncate = class == Class::Truncate;
-        let is_early = self.kind.metadata.assignment.level < TRUNCATE_LEVEL;
         self.counters.add_if("truncates", is_truncate);
-        self.counters.add_if(
-            "truncates before their feature level",
-            is_truncate && is_early && self.kind.metadata.attempt > 0,
-        );
         self.counters
             .add_if("placeholders", class == Class::Placeholder);
         self.append_input(vec![(at, key, self.event_time(), class)]);
-    }
-
-    /// Whether the job may have stopped before a truncate that its feature level does not allow.
-    pub(super) fn may_be_paused_at_truncate(&self, metadata: &Metadata) -> bool {
-        let mut records = self.kind.oracle.input.iter().flat_map(|it| &it.records);
-        metadata.assignment.level < TRUNCATE_LEVEL && records.any(|it| it.class == Class::Truncate)
     }
 
     /// Appends a random event to each of these partitions, except that of Debezium's events.

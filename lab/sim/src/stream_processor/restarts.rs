@@ -105,10 +105,7 @@ impl World {
                 || parameters.has_busy_workers)
                 && self.now()
                     > self.kind.checkpointed_at + BLOCKED_TIMEOUTS * self.failure_timeout();
-            assert!(
-                leaves && (is_blocked || self.may_be_paused_at_truncate(old)),
-                "a planned change restarted the job"
-            );
+            assert!(leaves && is_blocked, "a planned change restarted the job");
         }
         if new.checkpoint != old.checkpoint {
             self.kind.checkpointed_at = self.now();

@@ -35,7 +35,7 @@ pub struct Script {
 }
 
 impl Script {
-    pub fn draw(may_truncate: bool, rng: &mut Rng) -> Self {
+    pub fn draw(rng: &mut Rng) -> Self {
         // Only a tumbling window on its own gets late events.
         let mut queries = Vec::from_iter((rng.u8(..10) == 0).then_some(Query::Tumble));
         while queries.is_empty() {
@@ -47,7 +47,7 @@ impl Script {
                 queries.extend(rng.choice(choices).copied().filter(|_| rng.bool()));
             }
         }
-        if may_truncate && rng.u8(..6) == 0 {
+        if rng.u8(..6) == 0 {
             queries.push(Query::Changes);
         }
         queries.push(Query::DeadLetters);

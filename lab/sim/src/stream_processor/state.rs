@@ -74,8 +74,6 @@ pub struct StreamProcessor {
     pub(super) checkpointed_at: Time,
     /// By request ID.
     pub(super) checkpoint_requests: Vec<CheckpointRequest>,
-    /// The first epoch that ran with ordered output.
-    pub(super) upgraded_epoch: Option<u64>,
     /// Whether the producer has started.
     pub(super) is_producing: bool,
     /// How far the members' and the brokers' wall clocks have been set forward.
@@ -126,8 +124,6 @@ pub(crate) struct Process {
     pub(super) is_draining: bool,
     /// By incarnation, the position and arrival of the newest report to its coordinator.
     pub(super) reports: BTreeMap<u64, ((u64, u64), Time)>,
-    /// The transactional IDs that can have no transaction from before the upgrade any more.
-    pub(super) upgraded_producers: BTreeSet<Vec<u8>>,
 }
 
 /// A poll that keeps the worker's thread from taking inputs.

@@ -29,6 +29,9 @@ pub struct JobStatus {
     pub phase: JobPhase,
     /// Why the job makes no progress, or why an edit was refused.
     pub problems: Vec<MemberProblem>,
+    /// Whether its `ConnectorFailed` problem is only that a source topic does not exist. That is no
+    /// outage, because a job may be deployed before its topic.
+    pub awaits_topic: bool,
     /// The attempt. Each recovery from a checkpoint starts a new one.
     pub attempt: u64,
     /// Number of members still in use. Higher ordinals hold no key group and no checkpoint data.
@@ -94,8 +97,6 @@ pub const CHECKPOINT_FAILED: &str = "CheckpointFailed";
 pub const INCOMPATIBLE_SQL: &str = "IncompatibleSql";
 /// Problem code: a broker, a topic or a schema registry is unavailable, or refuses a request.
 pub const CONNECTOR_FAILED: &str = "ConnectorFailed";
-/// Part of a [`CONNECTOR_FAILED`] message that is no outage: a job may be deployed before its topic.
-pub const AWAITS_TOPIC: &str = "does not exist; the job reads it once it is created";
 /// Problem code: a record has moved its partition's watermark far ahead of the clock.
 pub const WATERMARK_AHEAD: &str = "WatermarkAhead";
 /// Problem code: every recent row of an operator's input was late.

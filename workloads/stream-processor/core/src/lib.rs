@@ -34,7 +34,7 @@ pub use group_set::{GroupSet, KEY_GROUPS};
 pub use io::*;
 pub use keepalive::{Keepalive, LastReport, Steps};
 pub use message::{MAX_MESSAGE_BYTES, Report, describe_message};
-pub use metadata::{FEATURE_LEVEL, Machine, Metadata};
+pub use metadata::{FEATURE_LEVEL, MIN_FEATURE_LEVEL, Machine, Metadata};
 #[cfg(feature = "planted-bugs")]
 pub use planted::{Bug, plant};
 pub use state::keys as state_keys;

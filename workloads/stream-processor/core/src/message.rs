@@ -108,14 +108,14 @@ pub struct Report {
     /// In a report that [`crate::Keepalive`] repeats, how long the worker's poll has taken so far.
     #[prost(uint64, tag = "24")]
     pub(crate) busy_ms: u64,
-    /// The rows that its sources have emitted, and the records that they have skipped. Absent
-    /// before release 0.6.0.
+    /// The rows that its sources have emitted, and the records that they have skipped. It is always
+    /// set, because a coordinator of release 0.6.0 tells 0 from an absent count.
     #[prost(uint64, optional, tag = "25")]
     pub(crate) input_records: Option<u64>,
     /// The undecodable records that the job has continued without.
     #[prost(uint64, tag = "26")]
     pub(crate) skipped_records: u64,
-    /// The highest feature level of its version, or 0 for level 1.
+    /// The highest feature level of its version.
     #[prost(uint32, tag = "30")]
     pub(crate) level: u32,
 }
@@ -216,8 +216,7 @@ pub(crate) struct Progress {
     pub has_base: bool,
     #[prost(message, optional, tag = "13")]
     pub wanted_lowering: Option<Lowering>,
-    /// The key groups that it has loaded once, and that lack only the checkpoints since. Empty
-    /// before release 0.6.0.
+    /// The key groups that it has loaded once, and that lack only the checkpoints since.
     #[prost(message, required, tag = "14")]
     pub catching_up: GroupSet,
 }
@@ -234,6 +233,9 @@ pub(crate) struct Problem {
     /// The member that does not answer, if that is the problem.
     #[prost(string, optional, tag = "4")]
     pub silent_peer: Option<String>,
+    /// Whether it is only that a source topic does not exist yet.
+    #[prost(bool, tag = "5")]
+    pub awaits_topic: bool,
 }
 
 /// The coordinator's heartbeat to one worker. Safety depends only on the metadata in it.
@@ -272,7 +274,7 @@ pub(crate) struct Directive {
     /// The `JobStatus` as JSON.
     #[prost(bytes = "bytes", tag = "12")]
     pub status: Bytes,
-    /// The group's feature level, or 0 from a coordinator that supports only the first.
+    /// The group's feature level. Only workers of release 0.6.0 read it.
     #[prost(uint32, tag = "13")]
     pub level: u32,
 }

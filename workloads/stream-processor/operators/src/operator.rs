@@ -133,8 +133,8 @@ impl Operator {
         hash_to_group(&self.key(input, row), groups)
     }
 
-    /// Applies a keyed node to a row, after any timers that are still due. If work may pause, some
-    /// or all of that can be left to [`Self::advance`].
+    /// Applies a keyed node to a row, after any timers that are still due. Some or all of that
+    /// can be left to [`Self::advance`].
     pub fn process(
         &self,
         input: usize,
@@ -142,12 +142,9 @@ impl Operator {
         context: &mut Context<'_>,
     ) -> Result<(), StateError> {
         let store = &mut Store::open(context, &self.config)?;
-        if store.has_backlog() || store.may_pause() && store.has_due_timer() {
+        if store.has_backlog() || store.has_due_timer() {
             store.push_backlog(input, &change);
             return Ok(());
-        }
-        while store.has_due_timer() {
-            self.fire_timers(store)?;
         }
         self.apply(input, change, store)
     }

@@ -20,11 +20,6 @@ use crate::timers::Timers;
 
 pub(crate) type Result<T = ()> = std::result::Result<T, StateError>;
 
-/// The feature level from which the work for one row or timer pauses once the budget is spent.
-const PAUSE_LEVEL: u32 = 2;
-/// The level from which closing a window pauses too, and panes keep distinct values instead of rows.
-const INCREMENTAL_WINDOWS_LEVEL: u32 = 3;
-
 /// Entries per scan.
 const PAGE: usize = 256;
 /// Timers per scan. Every key group may hold this many in memory.
@@ -100,8 +95,6 @@ pub struct Context<'a> {
     pub horizon: i64,
     /// How many more bytes timers and joins may read and emit.
     pub budget: &'a mut usize,
-    /// The job's feature level. Operators store no entry that only a higher one knows.
-    pub level: u32,
     /// Receives the results.
     pub output: &'a mut Output,
 }
@@ -128,7 +121,6 @@ pub(crate) struct Store<'a> {
     pub now: i64,
     horizon: i64,
     budget: &'a mut usize,
-    level: u32,
     pub output: &'a mut Output,
     /// Number of changes in `output` that the budget has paid for.
     charged: usize,
@@ -144,7 +136,6 @@ impl<'a> Store<'a> {
             now: context.now,
             horizon: context.horizon,
             budget: context.budget,
-            level: context.level,
             charged: context.output.changes.len(),
             output: context.output,
         };
@@ -160,14 +151,6 @@ impl<'a> Store<'a> {
             store.timers.loaded = true;
         }
         Ok(store)
-    }
-
-    pub fn may_pause(&self) -> bool {
-        self.level >= PAUSE_LEVEL
-    }
-
-    pub fn has_incremental_windows(&self) -> bool {
-        self.level >= INCREMENTAL_WINDOWS_LEVEL
     }
 
     pub fn get(&mut self, space: Space, id: &[u8]) -> Result<Option<Vec<u8>>> {
@@ -488,7 +471,6 @@ pub(crate) fn inspect(
         now: 0,
         horizon: i64::MAX,
         budget: &mut budget,
-        level: 1,
         output: &mut Output::default(),
     };
     read(&mut Store::open(

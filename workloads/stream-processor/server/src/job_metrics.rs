@@ -169,7 +169,9 @@ impl JobMetrics {
 
         let connectors = &status.connectors;
         let is_healthy = match phase(status) {
-            Some(JobPhase::Running | JobPhase::Finished) => connectors.errors.is_empty(),
+            Some(JobPhase::Running | JobPhase::Finished) => {
+                connectors.errors.is_empty() && connectors.awaited_topic.is_none()
+            }
             Some(JobPhase::Pending) => !has_script,
             _ => false,
         };

@@ -3,9 +3,7 @@
 
 use jiff::Timestamp;
 use quorate_api::StreamProcessorStatus;
-use quorate_wire::stream_processor::{
-    AWAITS_TOPIC, CONNECTOR_FAILED, INCOMPATIBLE_SQL, JobPhase, JobStatus,
-};
+use quorate_wire::stream_processor::{CONNECTOR_FAILED, INCOMPATIBLE_SQL, JobPhase, JobStatus};
 
 use super::constants::{GROUP, StreamProcessors};
 use super::status::{coordinator, job_status};
@@ -152,8 +150,7 @@ fn await_running(desired: &Desired, view: &View<'_>, job: &JobStatus) -> Step {
         );
     }
     let mut problems = job.problems.iter();
-    let outage =
-        problems.find(|it| it.code == CONNECTOR_FAILED && !it.message.contains(AWAITS_TOPIC));
+    let outage = problems.find(|it| it.code == CONNECTOR_FAILED && !job.awaits_topic);
     if let Some(outage) = outage.filter(|_| !is_new(desired, view)) {
         return Step::waits(Reason::CONNECTOR_FAILED, &outage.message);
     }

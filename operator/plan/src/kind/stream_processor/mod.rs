@@ -46,7 +46,7 @@ const PROBLEMS: [Problem; 11] = [
     problem(Reason::INCOMPATIBLE_SQL),
     problem(Reason::BAD_RECORD),
     problem(Reason::CHECKPOINT_FAILED),
-    // Lowering it needs a feature level, which is raised only on a Ready resource.
+    // The job still runs, and the user lowers the watermark through its API.
     Problem {
         code: Reason::WATERMARK_AHEAD,
         affects_readiness: false,

@@ -8,8 +8,6 @@ use crate::config::Config;
 use crate::group_set::GroupSet;
 use crate::metadata::{Metadata, Segment};
 
-/// Bounds the metadata, which lists every segment, while deltas cannot be merged.
-const MAX_UNMERGED_DELTAS: u64 = 256;
 /// Deltas smaller than this many files cause no base by their size.
 const MIN_REWRITE_FILES: u64 = 32;
 /// The memory for the inputs of a merge, in files.
@@ -25,19 +23,12 @@ pub enum Compaction {
     Merge(Vec<Segment>),
 }
 
-/// The state of the job, beside its metadata.
-#[derive(Clone, Copy)]
-pub struct Conditions {
-    /// A new base makes a lagging copy start over, so the limits are higher while key groups move.
-    pub is_moving: bool,
-    pub may_merge: bool,
-}
-
-/// What the key groups in `owned` need.
+/// What the key groups in `owned` need. A new base makes a lagging copy start over, so the limits
+/// are higher while key groups move.
 pub fn due(
     metadata: &Metadata,
     owned: GroupSet,
-    conditions: Conditions,
+    is_moving: bool,
     config: &Config,
 ) -> Option<Compaction> {
     let relevant = (metadata.segments.iter()).filter(|segment| segment.groups.intersects(owned));
@@ -53,16 +44,13 @@ pub fn due(
     let [base_bytes, delta_bytes] =
         [&bases, &deltas].map(|segments| segments.iter().map(|it| it.bytes).sum::<u64>());
     let file_bytes = config.file_bytes as u64;
-    let slack = if conditions.is_moving { 3 } else { 1 };
-    let mut max_length = config.min_chain_length as u64;
-    if !conditions.may_merge {
-        max_length = (max_length + base_bytes * 4 / file_bytes).min(MAX_UNMERGED_DELTAS);
-    }
+    let slack = if is_moving { 3 } else { 1 };
+    let max_length = config.min_chain_length as u64;
     if delta_bytes > base_bytes.max(MIN_REWRITE_FILES * file_bytes) * slack {
         Some(rewrite(&deltas, owned))
     } else if deltas.len() as u64 <= max_length * slack {
         None
-    } else if !conditions.may_merge || delta_bytes > base_bytes * slack {
+    } else if delta_bytes > base_bytes * slack {
         Some(rewrite(&deltas, owned))
     } else {
         let inputs = most_even_run(&deltas, file_bytes)?
@@ -134,10 +122,6 @@ mod tests {
     #[test]
     fn merges_rewrite_each_change_a_few_times_and_keep_the_chain_short() {
         let config = Config::new(String::new(), String::new(), 0);
-        let conditions = Conditions {
-            is_moving: false,
-            may_merge: true,
-        };
         for delta_bytes in [10 << 10, 4 << 20] {
             let mut metadata = Metadata::default();
             metadata.segments.push(Segment {
@@ -149,7 +133,7 @@ mod tests {
                 metadata
                     .segments
                     .push(segment(epoch, GroupSet::ALL, delta_bytes));
-                match due(&metadata, GroupSet::ALL, conditions, &config) {
+                match due(&metadata, GroupSet::ALL, false, &config) {
                     Some(Compaction::Merge(inputs)) => {
                         let bytes = inputs.iter().map(|it| it.bytes).sum();
                         let delta = segment(inputs.last().unwrap().epoch, GroupSet::ALL, bytes);

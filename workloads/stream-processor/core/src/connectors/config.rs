@@ -24,6 +24,8 @@ pub struct ConnectorConfig {
     pub dead_letter_topic: Option<String>,
     /// See [`crate::Config::output_bytes`].
     pub output_bytes: usize,
+    /// The size at which a transaction ends, also within an epoch.
+    pub transaction_bytes: usize,
     /// See [`crate::Config::decompressed_bytes`].
     pub decompressed_bytes: usize,
     /// Call IDs count up from here, and must differ from those of earlier attempts.

@@ -69,7 +69,6 @@ pub struct Connectors {
     keeps_late_rows: bool,
     counters: ConnectorStatus,
     halt: Option<Halt>,
-    may_truncate: bool,
     may_send_log_positions: bool,
 }
 
@@ -148,7 +147,6 @@ impl Connectors {
             keeps_late_rows: false,
             counters: ConnectorStatus::default(),
             halt: None,
-            may_truncate: false,
             may_send_log_positions: false,
         }
     }
@@ -230,16 +228,8 @@ impl Connectors {
 
     fn new_batch(&self, room: usize, now: i64) -> ReadBatch {
         ReadBatch {
-            may_truncate: self.may_truncate,
             may_send_log_positions: self.may_send_log_positions,
             ..ReadBatch::new(room, self.dead_letter_target.is_some(), now)
-        }
-    }
-
-    /// Lets sources emit truncates from now on. One that stands before a truncate reads it again.
-    pub fn enable_truncates(&mut self) {
-        if !std::mem::replace(&mut self.may_truncate, true) {
-            self.halt.take_if(|halt| halt.allows_checkpoints());
         }
     }
 
@@ -448,14 +438,8 @@ impl Connectors {
         );
     }
 
-    /// Chooses shards by output partition from now on, and ends transactions at this size, also
-    /// within an epoch. All workers must call it at the same barrier.
-    pub fn enable_ordered_output(&mut self, transaction_bytes: usize) {
-        self.sinks.enable_ordered_output(transaction_bytes);
-    }
-
-    /// Whether output is unpublished whose keys have since taken other shards. No checkpoint may
-    /// begin before, or those shards could overtake it.
+    /// Whether output of feature level 1 is unpublished. Its keys have since taken other shards. No
+    /// checkpoint may begin before, or those shards could overtake it.
     pub fn has_output_of_earlier_level(&self) -> bool {
         self.sinks.has_output_of_earlier_level()
     }

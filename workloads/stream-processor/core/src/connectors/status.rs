@@ -73,6 +73,8 @@ pub struct ConnectorStatus {
     pub oldest_unpublished_ms: Option<i64>,
     /// Failures of brokers and registries that have outlasted an ordinary failover.
     pub errors: Vec<String>,
+    /// A source topic that does not exist. That is no outage: a job may be deployed before its topic.
+    pub awaited_topic: Option<String>,
     /// The message about an upsert sink whose topic is not compacted.
     pub uncompacted_sink: Option<String>,
 }

@@ -6,7 +6,7 @@ use quorate_multi_raft_core::metadata::Effect;
 
 use super::{Coordinator, Output, edit};
 use crate::message::Report;
-use crate::metadata::{Assignment, Change, Checkpoint, Completion, MERGE_LEVEL, Merge, Owner};
+use crate::metadata::{Assignment, Change, Checkpoint, Completion, Merge, Owner};
 use crate::planted::planted;
 
 /// A member that leaves waits this many failure timeouts for a checkpoint.
@@ -53,11 +53,10 @@ impl Coordinator {
     }
 
     fn finished_merge(&self) -> Option<Merge> {
-        let reports = self
+        let mut merges = self
             .members
             .live()
-            .filter(|_| self.group_level >= MERGE_LEVEL);
-        let mut merges = reports.filter_map(|report| report.merge.as_ref());
+            .filter_map(|report| report.merge.as_ref());
         let merge = merges
             .find(|it| self.metadata.accepts_merge(it) && it.delta.is_held_by(&self.holders("")));
         merge.cloned()
@@ -82,17 +81,9 @@ impl Coordinator {
     }
 
     fn requested_change(&mut self) -> Option<Change> {
-        let edited = edit::apply(
-            &self.metadata,
-            self.requested_job.as_ref()?,
-            &self.config,
-            self.group_level,
-        );
+        let edited = edit::apply(&self.metadata, self.requested_job.as_ref()?, &self.config);
         if edited == *self.metadata {
-            self.refused_job = self
-                .requested_job
-                .take()
-                .filter(|_| edited.refusal.is_some());
+            self.requested_job = None;
             return None;
         }
         Some(Change::Replace(Box::new(edited)))
@@ -101,6 +92,9 @@ impl Coordinator {
     fn restart_reason(&self, now: Duration) -> Option<String> {
         if self.metadata.assignment.owners.is_empty() {
             return Some("the job is new or was edited".into());
+        }
+        if !self.metadata.assignment.is_supported() {
+            return Some("the job runs at feature level 1".into());
         }
         let is_halted = self
             .reports()
@@ -281,6 +275,38 @@ mod tests {
         }
         let mut times = (0..10_000).step_by(100);
         times.find(|ms| coordinator.barrier(Duration::from_millis(*ms)).is_some())
+    }
+
+    #[test]
+    fn a_job_of_feature_level_1_gets_a_new_attempt_at_the_minimum_level() {
+        for (level, expected) in [(0, Some(crate::MIN_FEATURE_LEVEL)), (2, None)] {
+            let mut coordinator = Coordinator::new(Config::new("m-0".into(), "job".into(), 1));
+            let owners = vec![Owner {
+                id: 1,
+                name: "m-0".into(),
+                incarnation: 0,
+                groups: GroupSet::ALL,
+            }];
+            coordinator.metadata = Arc::new(Metadata {
+                is_configured: true,
+                attempt: 1,
+                assignment: Assignment { owners, level },
+                ..Metadata::default()
+            });
+            coordinator.job.sql = "a script".into();
+            coordinator.job.replicas = 1;
+            let report = Report {
+                name: "m-0".into(),
+                sequence: 1,
+                ..Report::default()
+            };
+            coordinator.members.on_report(report, Duration::ZERO);
+            let restarted_at = match coordinator.decide(Duration::ZERO, &mut Vec::new()) {
+                Some(Change::Restart(assignment)) => Some(assignment.level),
+                _ => None,
+            };
+            assert_eq!(restarted_at, expected);
+        }
     }
 
     #[test]

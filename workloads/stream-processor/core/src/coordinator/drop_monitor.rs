@@ -54,15 +54,9 @@ impl DropMonitor {
             self.period_start = now;
         }
         let mut unix_ms = 0;
-        let mut is_complete = true;
         for report in reports {
             unix_ms = unix_ms.max(report.unix_ms);
-            is_complete &= report.input_records.is_some();
             self.add(report);
-        }
-        if !is_complete {
-            // An older worker does not count its input, but the others drop some of its rows.
-            self.period = Counts::default();
         }
         let period = self.period;
         let is_over = now >= self.period_start + PERIOD && period.input >= MIN_RECORDS;
@@ -226,12 +220,5 @@ mod tests {
         let mut fixture = Fixture::new();
         assert!(fixture.run(99, 1, 1).is_empty());
         assert_eq!(fixture.run(1, 1, 1).len(), 1);
-    }
-
-    #[test]
-    fn nothing_is_judged_while_a_worker_does_not_count_its_input() {
-        let mut fixture = Fixture::new();
-        fixture.reports[1].input_records = None;
-        assert!(fixture.run(600, 100, 50).is_empty());
     }
 }

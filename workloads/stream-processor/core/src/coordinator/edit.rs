@@ -7,7 +7,7 @@ use quorate_wire::stream_processor::Job;
 
 use crate::config::Config;
 use crate::group_set::GroupSet;
-use crate::metadata::{Checkpoint, EDIT_HISTORY_LEVEL, MERGE_LEVEL, Metadata, Segment};
+use crate::metadata::{Checkpoint, Metadata, Segment};
 
 /// A script that can run on the existing state.
 #[derive(Default)]
@@ -20,7 +20,7 @@ struct Accepted {
 }
 
 /// The metadata with `requested` as its job. Applying the same job again changes nothing.
-pub(super) fn apply(current: &Metadata, requested: &Job, config: &Config, level: u32) -> Metadata {
+pub(super) fn apply(current: &Metadata, requested: &Job, config: &Config) -> Metadata {
     let (old, mut job, mut next) = (current.parse_job(), requested.clone(), current.clone());
     if current.is_configured && job.generation < old.generation {
         return next;
@@ -41,7 +41,6 @@ pub(super) fn apply(current: &Metadata, requested: &Job, config: &Config, level:
         &job.sql,
         &current.parse_edit_history(),
         config,
-        level,
     ) {
         Ok(accepted) => {
             next.refusal = None;
@@ -49,16 +48,13 @@ pub(super) fn apply(current: &Metadata, requested: &Job, config: &Config, level:
                 clear_state(&mut next, current.checkpoint.epoch + 1);
             }
             assign_slots(&mut next, &accepted);
-            // Below this level, the number of deltas soon causes new bases.
-            if level >= MERGE_LEVEL && !current.slots.values().all(|slot| next.uses_slot(*slot)) {
+            if !current.slots.values().all(|slot| next.uses_slot(*slot)) {
                 next.obsolete_before = current.checkpoint.epoch + 1;
             }
             next.edit_history.clear();
             if accepted.history != EditHistory::default() {
                 next.edit_history =
                     serde_json::to_string(&accepted.history).expect("a history is valid JSON");
-                // An older version must refuse the next savepoint, even before the job restarts.
-                next.assignment.level = next.assignment.level.max(EDIT_HISTORY_LEVEL);
             }
         }
         Err(refusal) => {
@@ -96,13 +92,7 @@ fn needs_restart(old: &Job, new: Job) -> bool {
 }
 
 /// The plan of the script `new`, if it can use the state of `old`.
-fn check(
-    old: &str,
-    new: &str,
-    history: &EditHistory,
-    config: &Config,
-    level: u32,
-) -> Result<Accepted, String> {
+fn check(old: &str, new: &str, history: &EditHistory, config: &Config) -> Result<Accepted, String> {
     let compile = |sql: &str| match sql.trim() {
         "" => Ok(None),
         _ => compile_accepted(sql, config.mode)
@@ -121,13 +111,6 @@ fn check(
             let compatibility = compare(&old, &new);
             if compatibility.is_compatible() {
                 let next = history.after(&old, &new, &compatibility);
-                if level < EDIT_HISTORY_LEVEL && next != *history {
-                    return Err(format!(
-                        "the edit needs feature level {EDIT_HISTORY_LEVEL} to keep the state. The \
-                         previous script still runs. Finish the upgrade of all members; if this \
-                         message remains, edit the script again"
-                    ));
-                }
                 return Ok(Accepted {
                     plan: Some(new),
                     history: next,

@@ -9,7 +9,7 @@ use quorate_wire::stream_processor::{ALL_INPUT_LATE, WATERMARK_AHEAD};
 use super::Coordinator;
 use crate::connectors::FAR_AHEAD_MS;
 use crate::message::{FutureWatermark, Lateness};
-use crate::metadata::{LOWERING_LEVEL, Lowering};
+use crate::metadata::Lowering;
 
 /// An input is all late after this many late rows, and this long without another row.
 const MIN_LATE_ROWS: u64 = 10;
@@ -24,10 +24,7 @@ impl Coordinator {
 
     pub(super) fn requested_lowering(&self) -> Option<Lowering> {
         // Without a barrier, no worker can begin the next epoch before it has learned of this.
-        if self.group_level < LOWERING_LEVEL
-            || self.metadata.barrier.is_some()
-            || self.is_lowering()
-        {
+        if self.metadata.barrier.is_some() || self.is_lowering() {
             return None;
         }
         let done = self.metadata.lowering;

@@ -41,7 +41,7 @@ fn metadata(members: usize) -> Metadata {
         attempt: 1,
         assignment: Assignment {
             owners: vec![owner],
-            level: 0,
+            level: crate::MIN_FEATURE_LEVEL,
         },
         checkpoint: Checkpoint {
             epoch: EPOCH,

@@ -19,7 +19,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use prost::Message;
-use quorate_multi_raft_core::FIRST_LEVEL;
 use quorate_multi_raft_core::metadata::{Controller, Effect, Input, Outcome};
 use quorate_wire::stream_processor::{Job, JobStatus};
 
@@ -27,7 +26,7 @@ use self::drop_monitor::DropMonitor;
 use self::members::Members;
 use crate::config::Config;
 use crate::message::{Body, Directive, Report};
-use crate::metadata::{Command, Machine, Metadata};
+use crate::metadata::{Command, MIN_FEATURE_LEVEL, Machine, Metadata};
 
 /// An input of the coordinator. Only the leader acts on it, so the sender repeats it until the
 /// status confirms it.
@@ -63,8 +62,6 @@ pub struct Coordinator {
     members: Members,
     drops: DropMonitor,
     requested_job: Option<Box<Job>>,
-    /// The latest job if it was refused. A higher feature level may accept it.
-    refused_job: Option<Box<Job>>,
     /// No command is proposed before this time, unless the metadata changes.
     next_proposal: Duration,
     /// When the latest checkpoint of this attempt began.
@@ -86,9 +83,8 @@ impl Coordinator {
             job: Job::default(),
             leader: None,
             group_size: 1,
-            group_level: FIRST_LEVEL,
+            group_level: MIN_FEATURE_LEVEL,
             requested_job: None,
-            refused_job: None,
             next_proposal: Duration::ZERO,
             begun_at: None,
             completed_at: Duration::ZERO,
@@ -124,8 +120,7 @@ impl Coordinator {
         match event {
             // A member outside the metadata group has no data that would stop an older version. It
             // would misread the checkpoint, so it gets no directive and never becomes ready.
-            Event::Report(report)
-                if report.level.max(FIRST_LEVEL) < self.metadata.assignment.level => {}
+            Event::Report(report) if report.level < self.metadata.assignment.level => {}
             Event::Report(report) if self.is_leader() => {
                 if self.members.on_report(*report, now) {
                     self.next_heartbeat = now;
@@ -150,7 +145,6 @@ impl Coordinator {
             && let Some(change) = self.decide(now, out)
         {
             let version = self.metadata.version;
-            let level = change.level();
             let command = Command {
                 version,
                 change: Some(change),
@@ -159,7 +153,7 @@ impl Coordinator {
             .into();
             out.push(Effect::Propose {
                 id: version,
-                level,
+                level: MIN_FEATURE_LEVEL,
                 command,
             });
             self.next_proposal = now + self.config.failure_timeout();
@@ -261,9 +255,6 @@ impl Controller for Coordinator {
                 self.next_proposal = now + self.config.heartbeat_interval / 4;
             }
             Input::Level(level) => {
-                if level > self.group_level && self.requested_job.is_none() {
-                    self.requested_job = self.refused_job.take();
-                }
                 self.group_level = level;
                 return;
             }

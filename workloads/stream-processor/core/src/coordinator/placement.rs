@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use quorate_multi_raft_core::FIRST_LEVEL;
 use quorate_wire::stream_processor::MAX_MEMBERS;
 
 use super::Coordinator;
@@ -101,12 +100,11 @@ impl Coordinator {
         let mut level = self.group_level.max(self.metadata.assignment.level);
         if self.metadata.attempt == 0 {
             // The operator raises the group's level only once the job runs, which is too late for
-            // the order of its first output. A job that has never run has no version to return to.
+            // its first rows. A job that has never run has no version to return to.
             let known = self.members.live().map(|report| report.level).min();
             level = level.max(known.unwrap_or(0).min(self.config.initial_level));
         }
-        // Members of level 1 drop the field, and must agree on whether an assignment has changed.
-        if level > FIRST_LEVEL { level } else { 0 }
+        level
     }
 
     /// The balanced assignment over `members`, or the current one if that cannot be known.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_wire::MemberProblem;
 use quorate_wire::stream_processor::{
-    BAD_RECORD, CHECKPOINT_FAILED, INCOMPATIBLE_SQL, JobPhase, JobStatus,
+    BAD_RECORD, CHECKPOINT_FAILED, CONNECTOR_FAILED, INCOMPATIBLE_SQL, JobPhase, JobStatus,
 };
 
 use super::Coordinator;
@@ -27,6 +27,8 @@ impl Coordinator {
             .filter(|it| !it.is_idle)
             .min_by_key(|it| it.watermark_ms)
             .or_else(|| readers().max_by_key(|it| it.watermark_ms));
+        let reported = self.members.live().flat_map(|it| &it.problems);
+        let connector_problems = reported.filter(|it| it.code == CONNECTOR_FAILED);
         JobStatus {
             generation: if metadata.is_configured {
                 self.job.generation
@@ -35,6 +37,8 @@ impl Coordinator {
             },
             phase: self.phase(now),
             problems: self.problems(now),
+            // An outage on any worker takes precedence.
+            awaits_topic: connector_problems.map(|it| it.awaits_topic).min() == Some(true),
             attempt: metadata.attempt,
             needed: in_use.fold(self.job.replicas.max(replication.needed), u32::max),
             moving_key_groups: moving.map(|groups| groups.len()).sum(),
@@ -132,7 +136,7 @@ impl Coordinator {
             problems.filter(move |problem| !self.is_explained(report, problem, now))
         });
         let mut reported: Vec<_> = reported.chain(&blocking).collect();
-        reported.sort_by_key(|problem| (!problem.halts, &problem.code));
+        reported.sort_by_key(|problem| (!problem.halts, &problem.code, problem.awaits_topic));
         reported.dedup_by_key(|problem| &problem.code);
         let reported = reported
             .iter()

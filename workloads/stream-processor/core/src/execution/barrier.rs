@@ -14,7 +14,7 @@ use super::Execution;
 use super::key_groups::Half;
 use crate::connectors::SINK_SHARDS;
 use crate::group_set::GroupSet;
-use crate::metadata::{Assignment, ORDERED_OUTPUT_LEVEL, Segment};
+use crate::metadata::{Assignment, Segment};
 use crate::planted::planted;
 
 /// An epoch that has ended here, and is not in the local store yet.
@@ -82,18 +82,13 @@ impl Execution {
     }
 
     /// At-least-once writes are not fenced. One in flight could land behind that of the key's next
-    /// shard or owner, and leave an upsert key with an old value.
+    /// owner, and leave an upsert key with an old value.
     fn moves_unflushed_shard(&self) -> bool {
         let moves = |next: &Assignment| {
             let mut leaving = (self.owned - next.groups_of(&self.config.name)).iter();
-            leaving.any(|group| group < SINK_SHARDS as usize) || self.reshards_output(next)
+            leaving.any(|group| group < SINK_SHARDS as usize)
         };
         self.next_assignment.as_ref().is_some_and(moves) && !self.connectors.is_flushed()
-    }
-
-    /// Whether keys take other shards behind the barrier.
-    pub(super) fn reshards_output(&self, next: &Assignment) -> bool {
-        !self.has_ordered_output() && next.level >= ORDERED_OUTPUT_LEVEL
     }
 
     pub(super) fn seal(&mut self) {

@@ -113,9 +113,6 @@ impl Execution {
     /// they get only the sealed epoch's changes.
     pub(super) fn reassign(&mut self, next: Assignment) {
         let before = self.owned;
-        if self.reshards_output(&next) {
-            self.level_raised_at = self.epoch - 1;
-        }
         self.assignment = next;
         self.apply_level();
         self.update_routes();

@@ -43,7 +43,6 @@ impl Execution {
         let vertex = &self.vertices[node];
         vertex.feeds_topic
             && vertex.operator.emits_in_time_order()
-            && self.has_ordered_output()
             && (self.active_peers().next().is_some() || self.may_hold_results(node))
             && !planted!(ResultsNotMerged)
     }

@@ -36,10 +36,7 @@ use crate::connectors::{ConnectorConfig, Connectors, OutputMerge};
 use crate::group_set::{GroupSet, KEY_GROUPS};
 use crate::io::{Effect, NodeStatus, Now};
 use crate::message::{Body, Frame, Lateness, MergePosition, Watermark};
-use crate::metadata::{
-    Assignment, LATE_TOPIC_LEVEL, LOG_POSITION_LEVEL, Lowering, Metadata, ORDERED_OUTPUT_LEVEL,
-    TRUNCATE_LEVEL,
-};
+use crate::metadata::{Assignment, LATE_TOPIC_LEVEL, LOG_POSITION_LEVEL, Lowering, Metadata};
 use crate::planted::planted;
 use crate::state::overlay::Overlay;
 
@@ -66,8 +63,6 @@ pub struct Execution {
     /// The newest completed checkpoint.
     completed: u64,
     assignment: Assignment,
-    /// The checkpoint at whose barrier this worker raised the feature level, or 0.
-    level_raised_at: u64,
     /// The index in `peers` of each key group's owner, or `None` for this worker.
     routes: [Option<usize>; KEY_GROUPS],
     /// The assignment behind the barrier, once the coordinator has begun this epoch's checkpoint.
@@ -133,6 +128,7 @@ impl Execution {
             exactly_once: job.guarantee == Guarantee::ExactlyOnce,
             dead_letter_topic: job.dead_letter_topic,
             output_bytes: config.output_bytes,
+            transaction_bytes: config.file_bytes.min(config.output_bytes),
             decompressed_bytes: config.decompressed_bytes,
             first_call_id,
             active_node: config.active_node.clone(),
@@ -153,7 +149,6 @@ impl Execution {
             epoch: metadata.checkpoint.epoch + 1,
             completed: metadata.checkpoint.epoch,
             assignment: metadata.assignment.clone(),
-            level_raised_at: 0,
             routes: [None; KEY_GROUPS],
             next_assignment: None,
             barrier: 0,
@@ -181,6 +176,7 @@ impl Execution {
             has_ended: false,
             effects: Vec::new(),
         };
+        (execution.connectors).enable_merge(|node| execution.vertices[node].is_merged);
         execution.apply_level();
         execution.on_metadata(metadata, now);
         execution.waiting = execution.owned;
@@ -213,26 +209,12 @@ impl Execution {
         }
     }
 
-    /// Whether the current epoch has at least [`ORDERED_OUTPUT_LEVEL`].
-    fn has_ordered_output(&self) -> bool {
-        self.assignment.level >= ORDERED_OUTPUT_LEVEL
-    }
-
     fn apply_level(&mut self) {
-        if self.assignment.level >= TRUNCATE_LEVEL {
-            self.connectors.enable_truncates();
-        }
         if self.assignment.level >= LOG_POSITION_LEVEL {
             self.connectors.enable_log_positions();
         }
         if self.assignment.level >= LATE_TOPIC_LEVEL && !self.config.drops_late_rows {
             self.connectors.keep_late_rows();
-        }
-        if self.has_ordered_output() {
-            self.connectors
-                .enable_ordered_output(self.config.file_bytes.min(self.config.output_bytes));
-            self.connectors
-                .enable_merge(|node| self.vertices[node].is_merged);
         }
     }
 
@@ -375,8 +357,6 @@ impl Execution {
             || !self.is_restored()
             || self.connectors.halt().is_some()
             || self.connectors.is_full()
-            // Keys change their shards, so all workers must first flush their at-least-once output.
-            || self.completed < self.level_raised_at
             || self.active_peers().any(|peer| peer.channel.is_backlogged())
     }
 

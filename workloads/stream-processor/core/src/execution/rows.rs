@@ -322,7 +322,6 @@ impl Execution {
             now: self.now.unix_ms,
             horizon: vertex.horizon,
             budget: &mut vertex.budget,
-            level: self.assignment.level,
             output,
         };
         (&vertex.operator, context)

@@ -4,16 +4,12 @@
 use bytes::Bytes;
 use prost::Message;
 use quorate_multi_raft_core::metadata::{self, Get};
-use quorate_multi_raft_core::{FIRST_LEVEL, StateMachine, Txn, undecodable};
+use quorate_multi_raft_core::{StateMachine, Txn, undecodable};
 use quorate_store::StateError;
 
-use super::{Assignment, Checkpoint, Lowering, Merge, Metadata, Segment};
+use super::{Assignment, Checkpoint, Lowering, MIN_FEATURE_LEVEL, Merge, Metadata, Segment};
 
 pub(crate) const STATE_KEY: &[u8] = b"metadata";
-/// The feature level from which the watermark can be lowered.
-pub(crate) const LOWERING_LEVEL: u32 = 2;
-/// The feature level from which deltas are merged with each other.
-pub(crate) const MERGE_LEVEL: u32 = 3;
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Command {
@@ -43,17 +39,6 @@ pub(crate) enum Change {
     LowerWatermark(Lowering),
     #[prost(message, tag = "8")]
     MergeDeltas(Merge),
-}
-
-impl Change {
-    /// The feature level that it needs.
-    pub fn level(&self) -> u32 {
-        match self {
-            Self::LowerWatermark(_) => LOWERING_LEVEL,
-            Self::MergeDeltas(_) => MERGE_LEVEL,
-            _ => FIRST_LEVEL,
-        }
-    }
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -120,7 +105,11 @@ impl StateMachine for Machine {
     }
 
     fn required_level(&self, command: &Bytes) -> Result<u32, StateError> {
-        decode(command).map(|(_, change)| change.level())
+        decode(command).map(|_| 0)
+    }
+
+    fn min_level(&self) -> u32 {
+        MIN_FEATURE_LEVEL
     }
 
     /// Only a completed checkpoint ends transactions, and lets older files be deleted.

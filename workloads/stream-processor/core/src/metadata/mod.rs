@@ -11,11 +11,12 @@ mod segment;
 use std::collections::BTreeMap;
 
 use prost::Message;
+use quorate_multi_raft_core::FIRST_LEVEL;
 use quorate_stream_sql::EditHistory;
 use quorate_wire::stream_processor::{CheckpointStatus, Job};
 
 pub use machine::Machine;
-pub(crate) use machine::{Change, Command, Completion, LOWERING_LEVEL, MERGE_LEVEL, STATE_KEY};
+pub(crate) use machine::{Change, Command, Completion, STATE_KEY};
 pub(crate) use segment::Merge;
 pub use segment::Segment;
 
@@ -24,13 +25,8 @@ use crate::state::keys::CONNECTOR_SLOT;
 
 /// The highest feature level of this version.
 pub const FEATURE_LEVEL: u32 = 4;
-/// The level from which sink shards follow output partitions, rows are merged in time order,
-/// checkpoints hold paused work, and an epoch can span transactions.
-pub(crate) const ORDERED_OUTPUT_LEVEL: u32 = 2;
-/// The level from which a job can have an [`EditHistory`].
-pub(crate) const EDIT_HISTORY_LEVEL: u32 = 2;
-/// The level from which workers exchange and store truncates.
-pub(crate) const TRUNCATE_LEVEL: u32 = 3;
+/// The lowest feature level of the metadata group, and of a new assignment.
+pub const MIN_FEATURE_LEVEL: u32 = 3;
 /// The level from which workers exchange output for the topic of late rows.
 pub(crate) const LATE_TOPIC_LEVEL: u32 = 4;
 /// The level from which workers exchange and store the log positions of Debezium events.
@@ -115,7 +111,7 @@ pub struct Assignment {
     #[prost(message, repeated, tag = "1")]
     pub owners: Vec<Owner>,
     /// The feature level that the workers use, so that all of them change it at the same barrier.
-    /// Level 1 is stored as 0.
+    /// It is 0 before the first attempt, and at level 1.
     #[prost(uint32, tag = "2")]
     pub level: u32,
 }
@@ -169,6 +165,12 @@ impl Checkpoint {
 }
 
 impl Assignment {
+    /// Whether this version can join its workers. At feature level 1 they exchange output in
+    /// another format. What level 3 adds to level 2 is understood by every worker of release 0.6.0.
+    pub(crate) fn is_supported(&self) -> bool {
+        self.level > FIRST_LEVEL
+    }
+
     /// The key groups of a member.
     pub fn groups_of(&self, name: &str) -> GroupSet {
         self.owners

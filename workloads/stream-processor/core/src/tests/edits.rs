@@ -4,7 +4,7 @@ use quorate_wire::stream_processor::Job;
 use serde_json::{Value, json};
 
 use crate::embedded::TestCluster;
-use crate::{Config, FEATURE_LEVEL, Request, Response};
+use crate::{Config, Request, Response};
 
 const JOINED: &str = "FROM orders o JOIN customers c ON o.k = c.id GROUP BY c.k";
 
@@ -33,25 +33,19 @@ fn insert(sink: &str, items: &str, from: &str) -> String {
         + &format!("INSERT INTO {sink} SELECT {items} {from};")
 }
 
-fn cluster(statements: &str, initial_level: u32, incarnation: u64) -> TestCluster {
+fn cluster(statements: &str, incarnation: u64) -> TestCluster {
     let job = Job {
         generation: 1,
         replicas: 2,
         sql: tables() + statements,
         ..Job::default()
     };
-    TestCluster::with_config(
-        job,
-        Config {
-            initial_level,
-            ..Config::new(String::new(), "job".into(), incarnation)
-        },
-    )
+    TestCluster::with_config(job, Config::new(String::new(), "job".into(), incarnation))
 }
 
 /// A job that has seen orders of 100 and 10.
-fn start(statements: &str, level: u32) -> TestCluster {
-    let mut test = cluster(statements, level, 1);
+fn start(statements: &str) -> TestCluster {
+    let mut test = cluster(statements, 1);
     test.kafka.create_topic("orders", 1);
     test.kafka.create_topic("customers", 1);
     write(&mut test, "customers", 1, Some(json!({"id": 1, "k": 1})));
@@ -102,7 +96,7 @@ fn aggregates_added_on_a_join_ignore_the_retractions_of_earlier_rows() {
         JOINED.to_owned(),
         format!("{JOINED} HAVING SUM(amount) > 0"),
     ] {
-        let mut test = start(&insert("totals", "c.k, SUM(amount)", &from), FEATURE_LEVEL);
+        let mut test = start(&insert("totals", "c.k, SUM(amount)", &from));
         edit(
             &mut test,
             &insert("totals", "c.k, MAX(amount), SUM(amount), COUNT(*)", &from),
@@ -137,7 +131,7 @@ fn open_windows_gain_an_aggregate() {
     ] {
         for items in ["k, SUM(amount)", "k, SUM(DISTINCT amount)"] {
             let from = format!("FROM {window} GROUP BY k, window_start, window_end");
-            let mut test = start(&insert("totals", items, &from), FEATURE_LEVEL);
+            let mut test = start(&insert("totals", items, &from));
             edit(
                 &mut test,
                 &insert("totals", &format!("{items}, MAX(tax), COUNT(*)"), &from),
@@ -153,7 +147,7 @@ fn open_windows_gain_an_aggregate() {
 fn a_new_insert_rereads_updating_tables_once() {
     let first = insert("totals", "c.k, SUM(amount)", JOINED);
     let second = insert("taxes", "c.k, SUM(tax)", JOINED);
-    let mut test = start(&first, FEATURE_LEVEL);
+    let mut test = start(&first);
     edit(&mut test, &format!("{second}{first}"));
     order(&mut test, 2, Some(20));
     assert_eq!(
@@ -172,7 +166,7 @@ fn a_new_insert_rereads_updating_tables_once() {
 fn an_upsert_table_gains_a_column_at_its_end() {
     let first = insert("totals", "c.k, SUM(amount)", JOINED);
     let rereading = insert("taxes", "c.k, SUM(tax)", JOINED);
-    let mut test = start(&first, FEATURE_LEVEL);
+    let mut test = start(&first);
     edit(&mut test, &format!("{rereading}{first}"));
     order(&mut test, 2, Some(20));
 
@@ -195,7 +189,7 @@ fn an_upsert_table_gains_a_column_at_its_end() {
 #[test]
 fn an_insert_in_front_does_not_take_the_state_of_a_similar_one() {
     let first = insert("totals", "k, SUM(amount)", "FROM events GROUP BY k");
-    let mut test = start(&first, FEATURE_LEVEL);
+    let mut test = start(&first);
     let second = "INSERT INTO totals SELECT -k, SUM(amount) FROM events WHERE tax > 1 GROUP BY k;";
     edit(
         &mut test,
@@ -206,20 +200,17 @@ fn an_insert_in_front_does_not_take_the_state_of_a_similar_one() {
 }
 
 #[test]
-fn an_added_aggregate_waits_for_its_feature_level_and_survives_a_savepoint() {
-    let mut test = start(&insert("totals", "c.k, SUM(amount)", JOINED), 1);
+fn an_added_aggregate_survives_a_savepoint() {
+    let mut test = start(&insert("totals", "c.k, SUM(amount)", JOINED));
     let edited = insert("totals", "c.k, SUM(amount), MAX(tax)", JOINED);
-    test.edit(|job| job.sql = tables() + &edited);
     order(&mut test, 3, Some(40));
-    assert_eq!(row(&test, "totals", 1), "150");
-    test.cluster.set_feature_level(FEATURE_LEVEL);
-    test.run_until(|it| it.cluster.metadata().refusal.is_none());
+    test.edit(|job| job.sql = tables() + &edited);
     order(&mut test, 4, Some(20));
 
     let Ok(Response::Savepoint(savepoint)) = test.request(0, Request::Savepoint) else {
         panic!()
     };
-    let mut restored = cluster(&edited, 1, 10);
+    let mut restored = cluster(&edited, 10);
     restored
         .cluster
         .restore(&savepoint, &test.cluster.checkpoints)

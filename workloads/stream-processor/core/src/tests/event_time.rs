@@ -4,7 +4,7 @@ use quorate_stream_sql::Mode;
 use quorate_wire::stream_processor::*;
 
 use crate::embedded::TestCluster;
-use crate::{Config, Input, Request, RequestError, Response};
+use crate::{Config, Input, Request, Response};
 
 /// In seconds, like all times here. The clock is in 2027.
 const YEAR_2036: i64 = 2_082_758_400;
@@ -120,6 +120,16 @@ fn latest_offset_loses_nothing_that_is_written_once_the_job_runs() {
 }
 
 #[test]
+fn a_missing_source_topic_is_told_from_an_outage() {
+    let job = job(1, EARLIEST, &format!("INSERT INTO output {COPY}"));
+    let mut test = TestCluster::new(job, Mode::Resource);
+    test.run_until(|it| problem(it, CONNECTOR_FAILED).is_some());
+    assert!(test.cluster.status().awaits_topic);
+    (0..3).for_each(|broker| test.kafka.stop_broker(broker));
+    test.run_until(|it| !it.cluster.status().awaits_topic);
+}
+
+#[test]
 fn a_job_with_latest_offset_does_not_run_before_it_has_found_the_end() {
     let insert = format!("INSERT INTO output {COPY}");
     let job = job(1, "'scan.startup.mode' = 'latest-offset'", &insert);
@@ -161,14 +171,6 @@ fn status_names_a_record_from_the_future_until_the_watermark_is_lowered() {
     (0..10).for_each(|key| append(&mut test, &key.to_string(), 70));
     test.run_until(|it| problem(it, ALL_INPUT_LATE).is_some());
 
-    test.cluster.set_feature_level(1);
-    let refused = test.request(0, lowering(&test));
-    assert!(
-        matches!(refused, Err(RequestError::Conflict(_))),
-        "{refused:?}"
-    );
-    assert!(test.cluster.metadata().lowering.is_none());
-    test.cluster.set_feature_level(2);
     let attempt = test.cluster.status().attempt;
     lower(&mut test);
     let status = test.cluster.status();

@@ -6,7 +6,7 @@ use quorate_wire::stream_processor::{Guarantee, Job};
 use serde_json::Value;
 
 use crate::embedded::TestCluster;
-use crate::{Config, FEATURE_LEVEL, Request};
+use crate::{Config, FEATURE_LEVEL, MIN_FEATURE_LEVEL, Request};
 
 const ROWS: i64 = 3000;
 const KEYS: i64 = 50;
@@ -188,56 +188,22 @@ fn a_running_job_adopts_the_feature_level_without_a_new_attempt() {
             guarantee,
             ..job(3, COPY)
         };
-        let mut test = cluster(job, 1, 3);
+        let mut test = cluster(job, MIN_FEATURE_LEVEL, 3);
         append(&mut test, 0..500);
         test.checkpoint();
-        assert!(!is_sorted_within(&rows(&test, "middle"), 0));
         append(&mut test, 500..2000);
         test.run_for(20);
         test.cluster.set_feature_level(FEATURE_LEVEL);
         test.run_until(|it| it.cluster.metadata().assignment.level == FEATURE_LEVEL);
         append(&mut test, 2000..ROWS);
         test.checkpoint();
-        let mut rows = rows(&test, "middle");
+        let rows = rows(&test, "middle");
         assert_eq!(
             (rows.len() as i64, test.cluster.status().attempt),
             (ROWS, 1)
         );
         assert!(is_sorted_within(&rows, 1));
-        rows.retain(|row| row[2] >= 2_000_000);
         assert!(is_sorted_within(&rows, 0));
-    }
-}
-
-#[test]
-fn no_key_overtakes_its_unpublished_output_of_the_earlier_level() {
-    // The brokers refuse the large record, which blocks the shard that has it.
-    let statement = "CREATE TABLE wide (k BIGINT, ms BIGINT, n BIGINT, pad STRING)
-        WITH ('connector' = 'kafka', 'topic' = 'middle', 'format' = 'json', 'key.format' = 'json', 'key.fields' = 'k');
-        INSERT INTO wide SELECT k, ms, n, REPEAT('x', CASE WHEN ms = 100000 THEN 1200000 ELSE 0 END) FROM input;";
-    for guarantee in [Guarantee::ExactlyOnce, Guarantee::AtLeastOnce] {
-        let job = Job {
-            guarantee,
-            ..job(3, statement)
-        };
-        let mut test = cluster(job, 1, 3);
-        for seconds in [0..100, 100..200] {
-            append(&mut test, seconds);
-            test.checkpoint();
-        }
-        test.cluster.set_feature_level(FEATURE_LEVEL);
-        test.run_for(1000);
-        append(&mut test, 200..300);
-        test.run_for(3000);
-        let mut published = BTreeMap::<i64, i64>::new();
-        for [_, k, ms, _] in rows(&test, "middle") {
-            let count = published.entry(k).or_default();
-            // At-least-once retries repeat rows, but none may be skipped.
-            let next = k + *count * KEYS;
-            assert!(ms / 1000 <= next, "{guarantee:?}: {ms} precedes {next}");
-            *count += i64::from(ms / 1000 == next);
-        }
-        assert!(published[&0] == 2 && published.values().any(|count| *count > 2));
     }
 }
 

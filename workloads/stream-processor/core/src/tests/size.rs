@@ -4,7 +4,7 @@ use quorate_stream_sql::Value;
 use quorate_wire::stream_processor::{Job, JobPhase};
 
 use crate::embedded::TestCluster;
-use crate::{Config, Effect, FEATURE_LEVEL, Keepalive, Report, Request, Response, Transfers};
+use crate::{Config, Effect, Keepalive, Report, Request, Response, Transfers};
 
 const TABLES: &str = "
 CREATE TABLE orders (k BIGINT, note STRING)
@@ -18,11 +18,10 @@ const NOTES: i64 = 200;
 const NOTE_BYTES: usize = 2000;
 const STATE_BYTES: u64 = NOTES as u64 * NOTE_BYTES as u64;
 
-fn config(initial_level: u32) -> Config {
+fn config() -> Config {
     Config {
         file_bytes: 4096,
         min_chain_length: 4,
-        initial_level,
         ..Config::new(String::new(), "test.job".into(), 1)
     }
 }
@@ -68,7 +67,7 @@ fn checkpoint_bytes(test: &TestCluster) -> u64 {
 
 #[test]
 fn small_changes_to_a_large_state_write_no_base() {
-    let mut test = start(1, config(FEATURE_LEVEL));
+    let mut test = start(1, config());
     let before = transfers(&test, 0);
     assert!(before.base_bytes > STATE_BYTES);
     count_up(&mut test, 300);
@@ -99,18 +98,8 @@ fn small_changes_to_a_large_state_write_no_base() {
 }
 
 #[test]
-fn deltas_are_not_merged_before_the_feature_level_allows_it() {
-    let mut test = start(1, config(2));
-    count_up(&mut test, 10);
-    assert_eq!(transfers(&test, 0).merged_bytes, 0);
-    test.cluster.set_feature_level(FEATURE_LEVEL);
-    count_up(&mut test, 3);
-    assert!(transfers(&test, 0).merged_bytes > 0);
-}
-
-#[test]
 fn the_state_of_a_removed_node_leaves_the_checkpoint() {
-    let mut test = start(1, config(FEATURE_LEVEL));
+    let mut test = start(1, config());
     assert!(checkpoint_bytes(&test) > STATE_BYTES);
     test.edit(|job| job.sql = TABLES.into());
     count_up(&mut test, 2);
@@ -123,7 +112,7 @@ fn the_state_of_a_removed_node_leaves_the_checkpoint() {
 /// Keeps member 0 in one poll for 10 s, in which it either works or hangs.
 fn hold(test: &mut TestCluster, works: bool) {
     // The members of a test cluster share one count of steps, so this one gets its own.
-    let config = config(FEATURE_LEVEL);
+    let config = config();
     let mut keepalive = Keepalive::new(&config);
     let last = test.cluster.worker(0).unwrap().last_report().unwrap();
     test.cluster.hold(0, true);
@@ -145,7 +134,7 @@ fn hold(test: &mut TestCluster, works: bool) {
 #[test]
 fn a_busy_worker_keeps_its_key_groups_and_status_names_it() {
     for replicas in [1, 3] {
-        let mut test = start(replicas, config(FEATURE_LEVEL));
+        let mut test = start(replicas, config());
         hold(&mut test, true);
         let status = test.cluster.status();
         assert_eq!((status.attempt, status.phase), (1, JobPhase::Running));
@@ -163,11 +152,11 @@ fn a_busy_worker_keeps_its_key_groups_and_status_names_it() {
 
 #[test]
 fn a_worker_that_makes_no_progress_is_replaced_or_named() {
-    let mut test = start(3, config(FEATURE_LEVEL));
+    let mut test = start(3, config());
     hold(&mut test, false);
     assert_eq!(test.cluster.status().attempt, 2);
 
-    let mut test = start(1, config(FEATURE_LEVEL));
+    let mut test = start(1, config());
     hold(&mut test, false);
     let status = test.cluster.status();
     assert_eq!(status.phase, JobPhase::Pending);

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use quorate_wire::stream_processor::{Job, JobPhase};
 use serde_json::{Value, json};
 
+use crate::Config;
 use crate::embedded::TestCluster;
-use crate::{Config, FEATURE_LEVEL};
 
 const KEY: &str = "PRIMARY KEY NOT ENFORCED";
 
-fn start(key: &str, options: &str, partitions: i32, level: u32) -> TestCluster {
+fn start(key: &str, options: &str, partitions: i32) -> TestCluster {
     let job = Job {
         generation: 1,
         replicas: 2,
@@ -27,7 +27,6 @@ fn start(key: &str, options: &str, partitions: i32, level: u32) -> TestCluster {
     // With this budget, the truncate of one key group pauses several times.
     let config = Config {
         file_bytes: 1024,
-        initial_level: level,
         ..Config::new(String::new(), "test.job".into(), 1)
     };
     let mut test = TestCluster::with_config(job, config);
@@ -63,7 +62,7 @@ fn sums(test: &mut TestCluster) -> Vec<String> {
 
 #[test]
 fn a_truncate_deletes_the_earlier_rows_through_a_kill() {
-    let mut test = start(KEY, "", 1, FEATURE_LEVEL);
+    let mut test = start(KEY, "", 1);
     write_events(&mut test, 1000);
     test.checkpoint();
     test.restart(1);
@@ -73,12 +72,8 @@ fn a_truncate_deletes_the_earlier_rows_through_a_kill() {
 
 #[test]
 fn a_truncate_that_cannot_be_applied_pauses_the_job_despite_dead_letters() {
-    for (key, partitions, level, cause) in [
-        ("", 1, FEATURE_LEVEL, "no PRIMARY KEY"),
-        (KEY, 2, FEATURE_LEVEL, "several partitions"),
-        (KEY, 1, 2, "feature level 3"),
-    ] {
-        let mut test = start(key, "", partitions, level);
+    for (key, partitions, cause) in [("", 1, "no PRIMARY KEY"), (KEY, 2, "several partitions")] {
+        let mut test = start(key, "", partitions);
         write_events(&mut test, 2);
         test.run_until(|it| it.cluster.status().phase == JobPhase::Paused);
         let message = test.cluster.status().problems[0].message.clone();
@@ -91,7 +86,7 @@ fn a_truncate_that_cannot_be_applied_pauses_the_job_despite_dead_letters() {
 #[test]
 fn a_table_can_ignore_truncates() {
     let options = ", 'debezium-json.ignore-truncates' = 'true'";
-    let mut test = start(KEY, options, 2, FEATURE_LEVEL);
+    let mut test = start(KEY, options, 2);
     write_events(&mut test, 2);
     assert_eq!(
         sums(&mut test),

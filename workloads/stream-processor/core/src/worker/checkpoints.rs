@@ -7,11 +7,11 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::Worker;
-use crate::checkpoint::compaction::{self, Compaction, Conditions};
+use crate::checkpoint::compaction::{self, Compaction};
 use crate::checkpoint::files::Placement;
 use crate::execution::Upload;
 use crate::group_set::GroupSet;
-use crate::metadata::{MERGE_LEVEL, Merge, Metadata, Segment};
+use crate::metadata::{Merge, Metadata, Segment};
 use crate::planted::planted;
 use crate::task::{Cleanup, Work};
 
@@ -229,11 +229,8 @@ impl Worker {
             let order = (groups & self.directive.repair).iter().collect();
             return Some(Compaction::Rewrite(order));
         }
-        let conditions = Conditions {
-            is_moving: (self.job_status()).is_some_and(|job| job.moving_key_groups > 0),
-            may_merge: self.directive.level.min(self.metadata.assignment.level) >= MERGE_LEVEL,
-        };
-        compaction::due(&self.metadata, groups, conditions, &self.config)
+        let is_moving = (self.job_status()).is_some_and(|job| job.moving_key_groups > 0);
+        compaction::due(&self.metadata, groups, is_moving, &self.config)
     }
 
     pub(super) fn on_base_written(&mut self, result: Result<Segment, String>) {

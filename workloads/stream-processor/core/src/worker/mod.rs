@@ -219,6 +219,15 @@ impl Worker {
         Ok(())
     }
 
+    /// This worker's ID, if it takes part in the current attempt.
+    fn participant_id(&self) -> Option<u64> {
+        let own = (&self.config.name, self.config.incarnation);
+        let mut participants = self.metadata.participants();
+        participants
+            .find(|it| (&it.name, it.incarnation) == own)
+            .map(|it| it.id)
+    }
+
     fn on_metadata(&mut self, metadata: Metadata) -> Result<(), StateError> {
         let old = std::mem::replace(&mut self.metadata, Arc::new(metadata));
         self.apply_sealed_epoch();
@@ -235,13 +244,9 @@ impl Worker {
                 Err(error) => (None, Some(error.to_string())),
             };
         }
-        let is_own = |name: &str, incarnation| {
-            (name, incarnation) == (&self.config.name, self.config.incarnation)
-        };
-        let id = metadata
-            .participants()
-            .find(|it| is_own(&it.name, it.incarnation))
-            .map(|it| it.id);
+        let id = self
+            .participant_id()
+            .filter(|_| metadata.assignment.is_supported());
         if self
             .execution
             .as_ref()

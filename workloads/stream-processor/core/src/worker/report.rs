@@ -220,7 +220,7 @@ impl Worker {
                 code: code.into(),
                 message,
                 halts,
-                silent_peer: None,
+                ..Problem::default()
             })
         };
         if let Some(problem) = execution
@@ -228,6 +228,13 @@ impl Worker {
             .map(|halt| halt.problem())
         {
             add(&problem.code, problem.message, true);
+        }
+        if self.participant_id().is_some() && !self.metadata.assignment.is_supported() {
+            let message = format!(
+                "the job runs at feature level 1, which the version on {name} cannot join; restart \
+                 the members of the previous release"
+            );
+            add(CHECKPOINT_FAILED, message, true);
         }
         if let Some(error) = &self.plan_error {
             add(
@@ -267,8 +274,18 @@ impl Worker {
             problems.push(Problem {
                 code: CHECKPOINT_FAILED.into(),
                 message: format!("{name} cannot reach {peer}; check the network between them"),
-                halts: false,
                 silent_peer: Some(peer.into()),
+                ..Problem::default()
+            });
+        }
+        if let Some(topic) = &connectors.awaited_topic {
+            problems.push(Problem {
+                code: CONNECTOR_FAILED.into(),
+                message: format!(
+                    "topic {topic} does not exist; the job reads it once it is created"
+                ),
+                awaits_topic: true,
+                ..Problem::default()
             });
         }
         problems

@@ -12,7 +12,7 @@ use super::lookup::Lookup;
 use crate::checkpoint::savepoint::Savepoint;
 use crate::io::{Effect, Request, RequestError, Response};
 use crate::message::Progress;
-use crate::metadata::{LOWERING_LEVEL, Lowering};
+use crate::metadata::Lowering;
 
 const MAX_REQUESTS: usize = 4096;
 
@@ -127,9 +127,6 @@ impl Worker {
             Some(it) if it.epoch <= self.metadata.checkpoint.epoch => {
                 return Some(Ok(Response::LowerWatermark(job.watermark_ms)));
             }
-            None if self.directive.level < LOWERING_LEVEL => format!(
-                "lowering the watermark needs feature level {LOWERING_LEVEL}; finish the upgrade"
-            ),
             None if self.plan.is_none() => "the job has no script that runs".into(),
             // A job that stands before a record still takes checkpoints, so the request waits.
             _ => return None,

@@ -191,11 +191,10 @@ impl Aggregates {
     }
 
     /// Whether [`Self::apply_to_pane`] is possible. Otherwise a window must keep its rows.
-    pub fn fits_panes(&self, store: &Store<'_>) -> bool {
-        let keeps_values = !self.retractable && store.has_incremental_windows();
+    pub fn fits_panes(&self) -> bool {
         self.calls.iter().all(|call| {
             call.plan.is_mergeable(self.retractable)
-                || keeps_values && matches!(call.plan.function, Count | Sum | Avg)
+                || !self.retractable && matches!(call.plan.function, Count | Sum | Avg)
         })
     }
 

@@ -97,7 +97,7 @@ impl KeyedOperator for TopRows {
         }
         // One row can change every rank.
         let cursor = store.take_cursor();
-        if self.plan.emit_rank && store.must_pause() {
+        if self.plan.emit_rank && store.is_spent() {
             return store.pause_row(0, &change, cursor);
         }
         let mut ranking = Ranking::decode_or_empty(store.record(0, key)?)?;

@@ -65,10 +65,6 @@ impl Store<'_> {
         *self.budget == 0
     }
 
-    pub fn must_pause(&self) -> bool {
-        self.may_pause() && self.is_spent()
-    }
-
     /// Lets the next row visit one entry, even if the budget is spent.
     pub fn allow_one_entry(&mut self) {
         *self.budget = (*self.budget).max(1);
@@ -76,7 +72,7 @@ impl Store<'_> {
 
     /// How many of `wanted` copies of a row fit the budget. At least one does.
     pub fn affordable_copies(&self, wanted: i64, row: &[Value], other: &[Value]) -> i64 {
-        if wanted == 1 || !self.may_pause() {
+        if wanted == 1 {
             return wanted;
         }
         let cost = ENTRY_COST + row_size(row) + row_size(other);
@@ -101,7 +97,7 @@ impl Store<'_> {
                 bytes += id.len() + value.len();
                 let mut is_done = false;
                 while !is_done {
-                    if self.must_pause() {
+                    if self.is_spent() {
                         next.clone_from(id);
                         return Ok(false);
                     }
@@ -131,18 +127,14 @@ impl Store<'_> {
             return Ok(true);
         }
         cursor.matches = step;
-        let mut take = |store: &mut Self, id: &[u8], value: &[u8]| {
-            store.delete(space, id);
-            visit(store, id, value)
-        };
-        if !self.has_incremental_windows() {
-            return self.for_each(space, first, last, take).map(|()| true);
-        }
         self.resume_each(
             space,
             (first, last),
             &mut cursor.next,
-            |store, id, value| take(store, id, value).map(|()| true),
+            |store, id, value| {
+                store.delete(space, id);
+                visit(store, id, value).map(|()| true)
+            },
         )
     }
 
@@ -166,7 +158,7 @@ impl Store<'_> {
 
     /// Makes the current timer fire again, before any other work of the key group.
     pub fn pause(&mut self, cursor: Cursor) {
-        assert!(self.may_pause() && !self.is_paused());
+        assert!(!self.is_paused());
         let mut stored = with_ints(&[], &[cursor.matches, cursor.copies]);
         encode_slice(&cursor.next, &mut stored);
         encode_slice(&cursor.outer, &mut stored);

@@ -20,7 +20,6 @@ struct Task {
     operator: Operator,
     groups: [(MemoryState, Timers); GROUPS as usize],
     watermark: i64,
-    level: u32,
     /// The most entries that one call has deleted.
     max_deleted: usize,
     /// The table that the output describes.
@@ -59,7 +58,6 @@ impl Job {
             operator: Operator::new(&plan, index, None),
             groups: Default::default(),
             watermark: i64::MIN,
-            level: 3,
             max_deleted: 0,
             table: BTreeMap::new(),
         };
@@ -85,8 +83,12 @@ impl Job {
         }
     }
 
-    pub fn set_level(&mut self, level: u32) {
-        self.tasks.iter_mut().for_each(|task| task.level = level);
+    /// Continues from the state of a job whose plan has the same nodes.
+    pub fn restore_from(&mut self, other: Self) {
+        for (task, other) in self.tasks.iter_mut().zip(other.tasks) {
+            task.groups = other.groups;
+        }
+        self.restart(None);
     }
 
     /// The most entries that timers have deleted without a pause.
@@ -266,7 +268,6 @@ impl Task {
             now,
             horizon: i64::MAX,
             budget: &mut 0,
-            level: self.level,
             output,
         };
         self.operator.process(input, change, &mut context).unwrap();
@@ -283,7 +284,6 @@ impl Task {
                     now,
                     horizon: i64::MAX,
                     budget: &mut 1,
-                    level: self.level,
                     output,
                 };
                 self.operator.advance(&mut context).unwrap();

@@ -10,12 +10,8 @@ const HOP: &str = "HOP(TABLE a, DESCRIPTOR(ts), INTERVAL '5' SECOND, INTERVAL '1
 const CUMULATE: &str =
     "CUMULATE(TABLE a, DESCRIPTOR(ts), INTERVAL '5' SECOND, INTERVAL '10' SECOND)";
 const SESSION: &str = "SESSION(TABLE a PARTITION BY k, DESCRIPTOR(ts), INTERVAL '5' SECOND)";
-/// Aggregates and feature levels with which panes keep a sum, distinct values, and rows.
-const SUMS: [(&str, u32); 3] = [
-    ("SUM(v)", 3),
-    ("SUM(DISTINCT v)", 3),
-    ("SUM(DISTINCT v)", 2),
-];
+/// Aggregates with which panes keep a sum, distinct values, and rows.
+const SUMS: [&str; 3] = ["SUM(v)", "SUM(DISTINCT v)", "SUM(v) + 0 * FIRST_VALUE(v)"];
 
 impl Job {
     fn windowed(window: &str, sum: &str) -> Self {
@@ -74,9 +70,8 @@ fn a_delayed_row_counts_in_the_windows_that_are_still_open() {
         (CUMULATE, "+I 3,0,10"),
         (SESSION, "+I 3,1,11"),
     ] {
-        for (sum, level) in SUMS {
+        for sum in SUMS {
             let mut job = Job::windowed(window, sum);
-            job.set_level(level);
             job.add("a", 1, 1, 6);
             job.advance(8000);
             job.add("a", 1, 2, 1);
@@ -117,12 +112,12 @@ fn closing_a_window_pauses_between_two_entries() {
 #[test]
 fn a_window_adds_the_rows_from_before_an_upgrade_to_the_values_after_it() {
     for window in [CUMULATE, SESSION] {
+        // `FIRST_VALUE` keeps the rows, as release 0.5.0 did for `DISTINCT`.
+        let mut old = Job::windowed(window, "SUM(DISTINCT v), FIRST_VALUE(v)");
+        (0..30).for_each(|row| old.add("a", 1, 1 + row % 2, 6));
+        assert!(old.state_entries() > 30);
         let mut job = Job::windowed(window, "SUM(DISTINCT v), COUNT(*)");
-        job.set_level(2);
-        (0..30).for_each(|row| job.add("a", 1, 1 + row % 2, 6));
-        assert!(job.state_entries() > 30, "level 2 keeps the rows");
-        job.set_level(3);
-        job.restart(None);
+        job.restore_from(old);
         (0..30).for_each(|row| job.add("a", 1, 2 + row % 2, 6));
         job.advance(60_000);
         assert!(job.changes().starts_with("+I 6,60,"), "{window}");
@@ -138,9 +133,8 @@ fn a_lookup_shows_the_open_windows() {
         (CUMULATE, &[3, 4]),
         (SESSION, &[3, 4]),
     ] {
-        for (sum, level) in SUMS {
+        for sum in SUMS {
             let mut job = Job::windowed(window, sum);
-            job.set_level(level);
             for (v, second) in [(1, 3), (2, 6), (4, 17)] {
                 (0..4).for_each(|k| job.add("a", k, v * k, second));
             }

@@ -14,7 +14,6 @@ mod writer;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{Buf, BufMut, Bytes};
-use quorate_kafka::partition_for;
 use quorate_kafka_client::{ProducerRecord, Reactor};
 use quorate_stream_sql::KafkaSink;
 
@@ -45,10 +44,8 @@ pub(super) struct Sinks {
     first_of_topic: Vec<u32>,
     /// One for each upsert topic. The owner of shard 0 runs them.
     compaction_checks: Vec<CompactionCheck>,
-    /// The size at which a transaction ends, once the feature level has ordered output.
-    transaction_bytes: Option<usize>,
-    /// Chunks under construction, by target and shard. Each starts with those two numbers. With
-    /// ordered output, the target's partition count and sticky partition follow.
+    /// Chunks under construction, by target and shard. Each starts with those two numbers. The
+    /// target's partition count and sticky partition follow.
     open: BTreeMap<(u32, u32), Vec<u8>>,
     closed: Vec<(u32, Bytes)>,
     /// The shards of this worker.
@@ -69,7 +66,6 @@ impl Sinks {
             targets: Vec::new(),
             first_of_topic: Vec::new(),
             compaction_checks: Vec::new(),
-            transaction_bytes: None,
             open: BTreeMap::new(),
             closed: Vec::new(),
             shards: BTreeSet::new(),
@@ -128,39 +124,14 @@ impl Sinks {
         Writer::new(destination, client)
     }
 
-    pub fn enable_ordered_output(&mut self, transaction_bytes: usize) {
-        assert!(self.closed.is_empty() && self.open.values().all(Vec::is_empty));
-        self.transaction_bytes = Some(transaction_bytes);
-    }
-
-    fn is_ordered(&self) -> bool {
-        self.transaction_bytes.is_some()
-    }
-
-    /// The shard at feature level 1, which keeps only the order of each key.
-    fn shard_by_key(&self, key: Option<&[u8]>) -> u32 {
-        let hash = |bytes: &[u8]| partition_for(bytes, SINK_SHARDS as usize) as u32;
-        match (key, self.shards.first()) {
-            (Some(key), _) => hash(key),
-            (None, Some(own)) => *own,
-            (None, None) => hash(&self.config.first_call_id.to_be_bytes()),
-        }
-    }
-
     pub fn write(&mut self, target: u32, record: ProducerRecord<'_>) {
         self.write_at(target, record, self.record_time);
     }
 
-    fn write_at(&mut self, mut target: u32, record: ProducerRecord<'_>, time: Option<i64>) {
+    fn write_at(&mut self, target: u32, record: ProducerRecord<'_>, time: Option<i64>) {
         let time = time.into_iter().flat_map(i64::to_be_bytes);
-        let is_ordered = self.is_ordered();
-        let shard = if is_ordered {
-            target = self.first_of_topic[target as usize];
-            self.targets[target as usize].shard_of(record, self.reactor.now())
-        } else {
-            Some(self.shard_by_key(record.0.key))
-        };
-        let Some(shard) = shard else {
+        let target = self.first_of_topic[target as usize];
+        let Some(shard) = self.targets[target as usize].shard_of(record, self.reactor.now()) else {
             self.targets[target as usize].unpartitioned.extend(time);
             return;
         };
@@ -168,10 +139,8 @@ impl Sinks {
         if chunk.is_empty() {
             chunk.put_u32(target);
             chunk.put_u32(shard);
-            if is_ordered {
-                chunk.put_u32(self.targets[target as usize].partitions);
-                chunk.put_u32(self.targets[target as usize].sticky);
-            }
+            chunk.put_u32(self.targets[target as usize].partitions);
+            chunk.put_u32(self.targets[target as usize].sticky);
         }
         records::put(chunk, record);
         chunk.extend(time);
@@ -197,11 +166,7 @@ impl Sinks {
     pub fn accept(&mut self, group: u32, mut records: Bytes) {
         let (target, shard) = (records.get_u32(), records.get_u32());
         assert_eq!(shard % self.config.key_groups, group);
-        let (partitions, sticky) = if self.is_ordered() {
-            (records.get_u32(), records.get_u32())
-        } else {
-            (self.targets[target as usize].is_fixed.into(), 0)
-        };
+        let (partitions, sticky) = (records.get_u32(), records.get_u32());
         let target = &self.targets[target as usize];
         let outbox = self.writers[target.writer]
             .outboxes
@@ -244,7 +209,7 @@ impl Sinks {
 
     pub fn has_output_of_earlier_level(&self) -> bool {
         let mut first = self.outboxes().filter_map(|it| it.chunks.front());
-        self.is_ordered() && first.any(|chunk| chunk.partitions == 0)
+        first.any(|chunk| chunk.partitions == 0)
     }
 
     fn shards_of(&self, group: u32) -> impl Iterator<Item = u32> + use<> {
@@ -319,9 +284,11 @@ impl Sinks {
         for writer in &mut self.retired {
             let is_own = (&writer.destination.job, &writer.destination.generation)
                 == (&self.config.job, &self.config.generation);
-            // The job that took a savepoint may have a version that cannot read a partial epoch.
-            let transaction_bytes = self.transaction_bytes.filter(|_| is_own);
-            writer.poll(is_own.then_some(self.completed), transaction_bytes, now)?;
+            writer.poll(
+                is_own.then_some(self.completed),
+                self.config.transaction_bytes,
+                now,
+            )?;
         }
         self.retired
             .retain(|writer| writer.outboxes.values().any(|it| !it.chunks.is_empty()));
@@ -332,7 +299,7 @@ impl Sinks {
                 .iter()
                 .all(|it| it.destination.brokers != writer.destination.brokers)
             {
-                writer.poll(Some(self.completed), self.transaction_bytes, now)?;
+                writer.poll(Some(self.completed), self.config.transaction_bytes, now)?;
             }
         }
         Ok(())

@@ -16,8 +16,6 @@ use crate::planted::planted;
 
 /// The epoch of chunks that no barrier has followed yet.
 pub(super) const OPEN: u64 = u64::MAX;
-/// The size from which a transaction of whole epochs takes no further one.
-const WHOLE_EPOCHS_BYTES: usize = 8 << 20;
 
 #[derive(Default)]
 pub(super) struct Outbox {
@@ -78,14 +76,14 @@ impl Outbox {
     }
 
     /// Publishes the epochs up to `completed`. That is `None` for a savepoint's output, which the
-    /// job that took it may have continued. Without `transaction_bytes`, no epoch is split.
+    /// job that took it may have continued.
     pub fn poll(
         &mut self,
         client: &Client,
         destination: &Destination,
         shard: u32,
         completed: Option<u64>,
-        transaction_bytes: Option<usize>,
+        transaction_bytes: usize,
         now: i64,
     ) -> Result<(), Halt> {
         loop {
@@ -159,14 +157,10 @@ impl Outbox {
         self.chunks.partition_point(|it| it.epoch <= epoch)
     }
 
-    fn next_transaction(&self, completed: u64, max_bytes: Option<usize>) -> Vec<StoredChunk> {
-        let (mut chunks, mut bytes) = (Vec::<StoredChunk>::new(), 0);
+    fn next_transaction(&self, completed: u64, max_bytes: usize) -> Vec<StoredChunk> {
+        let (mut chunks, mut bytes) = (Vec::new(), 0);
         for chunk in self.chunks.iter().take_while(|it| it.epoch <= completed) {
-            let ends_after = |last: &StoredChunk| match max_bytes {
-                Some(max_bytes) => bytes >= max_bytes && !planted!(UnboundedTransaction),
-                None => bytes >= WHOLE_EPOCHS_BYTES && last.epoch < chunk.epoch,
-            };
-            if chunks.last().is_some_and(ends_after) {
+            if !chunks.is_empty() && bytes >= max_bytes && !planted!(UnboundedTransaction) {
                 break;
             }
             bytes += chunk.records.len();

@@ -58,7 +58,7 @@ impl Writer {
     pub fn poll(
         &mut self,
         completed: Option<u64>,
-        transaction_bytes: Option<usize>,
+        transaction_bytes: usize,
         now: i64,
     ) -> Result<(), Halt> {
         if !self.destination.exactly_once {

@@ -13,8 +13,6 @@ pub(in crate::connectors) struct ReadBatch {
     pub room: usize,
     /// Whether a source skips a bad record instead of stopping before it.
     pub has_dead_letters: bool,
-    /// Whether all workers understand a truncate.
-    pub may_truncate: bool,
     /// Whether all workers understand the log position of a Debezium event.
     pub may_send_log_positions: bool,
     pub now: i64,
@@ -30,7 +28,6 @@ impl ReadBatch {
             bad_records: Vec::new(),
             room,
             has_dead_letters,
-            may_truncate: false,
             may_send_log_positions: false,
             now,
             bytes: 0,

@@ -21,7 +21,7 @@ pub struct MergeProgress {
 }
 
 impl Sources {
-    /// Merges the partitions of these source nodes from now on.
+    /// Merges the partitions of these source nodes.
     pub fn enable_merge(&mut self, is_merged: impl Fn(usize) -> bool) {
         for entry in &mut self.entries {
             entry.is_merged = is_merged(entry.node) && entry.reader.as_topic().is_some();

@@ -10,7 +10,6 @@ use quorate_kafka_client::{
 };
 use quorate_stream_processor_operators::formats::SchemaRequest;
 use quorate_stream_sql::{KafkaSource, Source, Startup};
-use quorate_wire::stream_processor::AWAITS_TOPIC;
 
 use super::batch::ReadBatch;
 use super::commits::GroupCommits;
@@ -434,12 +433,15 @@ impl Reader for TopicReader {
         }
         let (topic, now) = (&self.topic, self.client.reactor().now());
         let error = self.consumer.error().or(self.discovery.lasting_error(now));
-        status.errors.extend(error.map(|error| {
-            if error.has_code(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) {
-                return format!("topic {topic} {AWAITS_TOPIC}");
+        match error {
+            Some(error) if error.has_code(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {
+                status.awaited_topic.get_or_insert_with(|| topic.clone());
             }
-            format!("cannot read topic {topic}: {error}")
-        }));
+            Some(error) => status
+                .errors
+                .push(format!("cannot read topic {topic}: {error}")),
+            None => {}
+        }
         let error = self.commits.task.lasting_error(now);
         status.errors.extend(
             error.map(|error| format!("cannot commit the offsets of topic {topic}: {error}")),

@@ -1,11 +1,13 @@
 //! Drives connectors by hand, one round trip at a time. There is one key group.
 
 use bytes::Bytes;
+use prost::Message;
 use quorate_kafka_client::Reply;
 use quorate_kafka_client::fake::FakeCluster;
 use quorate_stream_processor_operators::{Change, ChangeKind};
 use quorate_stream_sql::{Row, compile};
 
+use crate::connectors::snapshot::SinkSnapshot;
 use crate::connectors::{ConnectorConfig, Connectors};
 
 const STEP_MS: i64 = 20;
@@ -21,6 +23,17 @@ pub struct Fixture {
 
 pub struct Checkpoint(u64, Bytes, Bytes);
 
+impl Checkpoint {
+    /// Drops the partition counts of the output, which feature level 1 did not store.
+    pub fn at_level_1(self) -> Self {
+        let mut sinks = SinkSnapshot::decode(self.2).unwrap();
+        for chunk in sinks.outboxes.iter_mut().flat_map(|it| &mut it.chunks) {
+            chunk.partitions = 0;
+        }
+        Self(self.0, self.1, sinks.encode_to_vec().into())
+    }
+}
+
 impl Fixture {
     pub fn new(sql: &str) -> Self {
         let mut kafka = FakeCluster::new(3);
@@ -32,6 +45,7 @@ impl Fixture {
             default_brokers: Some(kafka.bootstrap_servers()),
             exactly_once: true,
             output_bytes: 2 << 20,
+            transaction_bytes: 2 << 20,
             ..ConnectorConfig::default()
         };
         Self {
@@ -104,6 +118,12 @@ impl Fixture {
 
     /// Takes a snapshot, whose checkpoint is not complete yet.
     pub fn snapshot(&mut self, connectors: &mut Connectors, epoch: u64) -> Checkpoint {
+        // As a barrier does, it waits for the lookup of a topic's partitions.
+        for _ in 0..20 {
+            if connectors.has_unpartitioned_output() {
+                self.step(connectors);
+            }
+        }
         self.step(connectors);
         Checkpoint(
             epoch,

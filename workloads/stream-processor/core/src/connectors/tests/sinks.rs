@@ -94,15 +94,11 @@ fn flink_8086_two_restores_of_one_checkpoint_publish_it_once() {
 
 #[test]
 fn an_epoch_that_spans_transactions_is_published_once_and_in_order() {
-    let start = |test: &mut Fixture, from: Option<&Checkpoint>| {
-        let mut owner = test.start(from);
-        owner.enable_ordered_output(1);
-        owner
-    };
     let mut partial = 0;
     for (steps, checkpoints_again) in (0..40).flat_map(|steps| [(steps, false), (steps, true)]) {
         let mut test = Fixture::new(&SQL.replace("'out'", "'single'"));
-        let mut owner = start(&mut test, None);
+        test.config.transaction_bytes = 1;
+        let mut owner = test.start(None);
         test.run(&mut owner, 400);
         for chunk in rows(&[1]).chunks(3) {
             for row in chunk {
@@ -117,13 +113,24 @@ fn an_epoch_that_spans_transactions_is_published_once_and_in_order() {
             checkpoint = test.snapshot(&mut owner, 2);
         }
         partial += usize::from((1..30).contains(&values(&test.kafka, "single").len()));
-        let mut next = start(&mut test, Some(&checkpoint));
+        let mut next = test.start(Some(&checkpoint));
         test.run(&mut next, 3000);
         let records = test.kafka.read_committed("single").into_iter();
         let found = records.map(|it| String::from_utf8(it.value.unwrap()).unwrap());
         assert_eq!(found.collect::<Vec<_>>(), rows(&[1]), "{steps}");
     }
     assert!(partial > 20, "{partial}");
+}
+
+#[test]
+fn output_of_feature_level_1_holds_up_checkpoints_until_it_is_published() {
+    let (mut test, owner, checkpoint) = publishing(0);
+    assert!(!owner.has_output_of_earlier_level());
+    let mut next = test.start(Some(&checkpoint.at_level_1()));
+    assert!(next.has_output_of_earlier_level());
+    test.run(&mut next, 2000);
+    assert!(!next.has_output_of_earlier_level());
+    assert_eq!(values(&test.kafka, "out"), rows(&[1]));
 }
 
 #[test]

@@ -225,7 +225,7 @@ fn a_missing_topic_is_awaited_and_a_replaced_one_stops_the_job() {
     test.kafka.delete_topic("in");
     let mut source = test.start(None);
     read(&mut test, &mut source);
-    assert!(source.status().errors[0].contains("topic in does not exist"));
+    assert_eq!(source.status().awaited_topic.as_deref(), Some("in"));
     test.kafka.create_topic("in", 1);
     append(&mut test, 0, &[1]);
     assert_eq!(read(&mut test, &mut source), [1]);

@@ -80,7 +80,7 @@ impl KeyedOperator for CumulativeWindows {
         };
         let id = with_ints(key, &[first.last()]);
         let mut pane = Pane::open(&id, first, key, &self.aggregates, store)?;
-        if self.aggregates.fits_panes(store) {
+        if self.aggregates.fits_panes() {
             self.aggregates
                 .apply_to_pane(&mut pane.accumulator, &change, &id, store)?;
         } else {

@@ -99,7 +99,7 @@ impl KeyedOperator for Sessions {
         pane.bounds.start = pane.bounds.start.min(bounds.start);
         pane.bounds.end = pane.bounds.end.max(bounds.end);
         match &self.aggregates {
-            Some(aggregates) if aggregates.fits_panes(store) => {
+            Some(aggregates) if aggregates.fits_panes() => {
                 let own_id = self.pane_id(key, time);
                 aggregates.apply_to_pane(&mut pane.accumulator, &change, &own_id, store)?
             }

@@ -77,7 +77,7 @@ impl TopicReader {
                     let Some(partitions) = self.discovered else {
                         return false;
                     };
-                    if let Err(error) = check_truncate(&self.options.table, partitions, batch) {
+                    if let Err(error) = check_truncate(&self.options.table, partitions) {
                         return batch.reject(BadRecord {
                             reason: BadRecord::TRUNCATE,
                             ..BadRecord::new(&self.topic, index, record.offset, error.into())
@@ -147,11 +147,7 @@ impl TopicReader {
 }
 
 /// A truncate deletes exactly the right rows only if it is ordered with all other events of its table.
-fn check_truncate(
-    table: &KafkaTable,
-    partitions: usize,
-    batch: &ReadBatch,
-) -> Result<(), &'static str> {
+fn check_truncate(table: &KafkaTable, partitions: usize) -> Result<(), &'static str> {
     if table
         .debezium
         .as_ref()
@@ -160,8 +156,6 @@ fn check_truncate(
         Err("the table has no PRIMARY KEY, so the job does not know its rows")
     } else if partitions > 1 || table.topics.len() > 1 {
         Err("the table has several partitions, so the job cannot tell which rows are older")
-    } else if !batch.may_truncate {
-        Err("it needs feature level 3, which starts when the upgrade of the members is final")
     } else {
         Ok(())
     }
