@@ -35,8 +35,8 @@ pub struct Pipeline {
     /// The hash of its first key's hash tag.
     #[prost(fixed64, optional, tag = "10")]
     pub tag_hash: Option<u64>,
-    /// The largest reply of a script that the listener's member can receive. Releases up to 6 do
-    /// not send it, and take only an ordinary reply.
+    /// The largest reply of a script that the listener's member can receive. A member of 0.6.0
+    /// does not send it, and takes only an ordinary reply.
     #[prost(uint32, tag = "11")]
     pub max_reply_bytes: u32,
 }
@@ -52,7 +52,7 @@ pub struct Watch {
     pub version: Vec<u8>,
 }
 
-/// The result of a [`Pipeline`]. A long one may stop early.
+/// The result of a [`Pipeline`]. A long one may stop early. Older releases have used tag 4.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Replies {
     /// The replies, in RESP.
@@ -64,9 +64,6 @@ pub struct Replies {
     /// Whether the next command, or the transaction, needs a [`crate::redis::RemoteKeyspace`].
     #[prost(bool, tag = "3")]
     pub is_remote: bool,
-    /// Whether that is because a member of the region runs release 3.
-    #[prost(bool, tag = "4")]
-    pub has_old_members: bool,
     /// Whether a later attempt may find the keys on one replica.
     #[prost(bool, tag = "5")]
     pub is_temporary: bool,

@@ -160,6 +160,7 @@ impl<S: Read> Node<S> {
         if !response.leaves.is_empty() && response.leaves.len() != tree.leaves().len() {
             return Err(ReplicaError::Malformed);
         }
+        let pruned = response.pruned.as_ref().ok_or(ReplicaError::Malformed)?;
         let mut ranges: Vec<KeyRange> = Vec::new();
         // A peer that has only the rows that it moved here has deleted nothing in its empty leaves.
         let has_only_moved_rows = !self.in_transit().is_empty()
@@ -176,17 +177,12 @@ impl<S: Read> Node<S> {
                 _ => ranges.push(range),
             }
         }
-        if response.pruned.is_none() {
-            // Releases up to 5 send whole leaves.
-            pull.transfer = Transfer::Leaves;
-        }
         let is_full = pull.transfer == Transfer::Leaves && !ranges.is_empty();
         self.counters.anti_entropy_full_transfers += u64::from(is_full);
         if is_full && let Some(cause) = pull.cause {
             self.state_mut(partition).full_transfers[cause as usize] += 1;
         }
         // The equal leaves are adopted too, without the tombstones that the peer has pruned.
-        let pruned = response.pruned.as_ref().unwrap_or(&response.version);
         self.replica.note_pruned(partition, &pruned.version());
         pull.version = response.version.version();
         self.pull(partition, pull, ranges);

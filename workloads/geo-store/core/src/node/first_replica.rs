@@ -18,7 +18,7 @@ use crate::api::{Command, Error, ReadLevel};
 use crate::causal::Partition;
 use crate::partition_set::PartitionSet;
 use crate::pipeline::Publication;
-use crate::redis::{self, LocalKeyspace, Replies, SLOW_STEP};
+use crate::redis::{self, LocalKeyspace, SLOW_STEP};
 
 /// A member that disagrees about the first replica relays a request once, and then returns it.
 const MAX_HOPS: u32 = 2;
@@ -86,26 +86,6 @@ impl<S: Read> Node<S> {
     /// Forwards a request that belongs on another member as the first replica, or else returns it.
     pub(super) fn route_to_first(&mut self, accepted: Accepted) -> Option<Accepted> {
         let hops = match &accepted.request.command {
-            Command::Redis(_)
-                if self
-                    .peers
-                    .iter()
-                    .any(|it| it.lacks_redis_commands() && self.is_local(it)) =>
-            {
-                self.respond(accepted.origin, Ok(Replies::mixed_releases().into()));
-                return None;
-            }
-            // An older replica would run a transaction without the commands that it does not know.
-            Command::Redis(pipeline)
-                if self
-                    .peers
-                    .iter()
-                    .any(|it| it.is_release_4() && self.is_local(it))
-                    && pipeline.needs_release_5() =>
-            {
-                self.respond(accepted.origin, Err(redis::needs_upgrade()));
-                return None;
-            }
             Command::Redis(pipeline) => pipeline.hops,
             _ if accepted.request.read == ReadLevel::First => 0,
             _ => return Some(accepted),
@@ -247,7 +227,7 @@ impl<S: Read> Node<S> {
     fn publish(&mut self, publication: Publication) {
         for index in 0..self.peers.len() {
             let peer = &self.peers[index];
-            if self.is_local(peer) && !peer.is_release_4() {
+            if self.is_local(peer) {
                 self.send(peer.id.clone(), Message::Publish(publication.clone()));
             }
         }

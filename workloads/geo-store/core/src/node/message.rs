@@ -38,7 +38,7 @@ pub(super) struct Envelope {
     pub to_region: String,
     #[prost(uint32, tag = "5")]
     pub to_ordinal: u32,
-    /// The sources whose tagged keys the sender has moved. Releases up to 4 do not send it.
+    /// The sources whose tagged keys the sender has moved. A message without them is ignored.
     #[prost(fixed64, optional, tag = "20")]
     pub moved: Option<u64>,
     /// `None` if a later version sent a type that this one does not know.
@@ -82,7 +82,7 @@ pub(super) enum Message {
     BarrierResponse(BarrierMessage),
     #[prost(message, tag = "21")]
     Publish(Publication),
-    /// See [`super::busy`]. Releases up to 6 ignore it.
+    /// See [`super::busy`]. A member of 0.6.0 ignores it.
     #[prost(message, tag = "22")]
     Busy(()),
 }
@@ -164,23 +164,21 @@ pub(super) struct Report {
     /// Milliseconds by which each other region is behind the sender.
     #[prost(btree_map = "string, uint64", tag = "12")]
     pub divergence: std::collections::BTreeMap<String, u64>,
-    /// The sender's wall clock when it had these versions. Release 3 does not send it.
+    /// The sender's wall clock when it had these versions.
     #[prost(uint64, optional, tag = "13")]
     pub unix_ms: Option<u64>,
     /// The partitions of which it has no complete copy.
     #[prost(fixed64, tag = "14")]
     pub uncopied: u64,
-    /// Present if it runs Redis commands and barriers, which release 3 does not. True once it knows
-    /// that all members do.
-    #[prost(bool, optional, tag = "15")]
-    pub allows_redis_types: Option<bool>,
+    /// Always true. Without it, a member of 0.6.0 would refuse Redis commands.
+    #[prost(bool, tag = "15")]
+    pub allows_redis_types: bool,
     /// Whether another replica should run Redis commands, because it is stopping or its disk is full.
     #[prost(bool, tag = "16")]
     pub is_yielding: bool,
-    /// Absent from releases up to 4.
     #[prost(message, optional, tag = "17")]
     pub migration: Option<MigrationReport>,
-    /// The sender's monotonic clock when it sent the report. Absent from releases up to 5.
+    /// The sender's monotonic clock when it sent the report.
     #[prost(uint64, optional, tag = "18")]
     pub monotonic_ms: Option<u64>,
 }
@@ -225,8 +223,7 @@ pub(super) struct Forward {
     pub to_actor: Actor,
     #[prost(bytes = "bytes", tag = "3")]
     pub request: Bytes,
-    /// When the sender stops waiting, on the recipient's monotonic clock. Absent if either member
-    /// is of a release up to 5.
+    /// When the sender stops waiting, on the recipient's monotonic clock.
     #[prost(uint64, optional, tag = "4")]
     pub deadline_ms: Option<u64>,
 }
@@ -276,8 +273,8 @@ pub(super) struct Rows {
     /// In a backup, the sources whose tagged keys the replica had moved.
     #[prost(fixed64, tag = "4")]
     pub moved: u64,
-    /// The updates whose tombstones the sender may lack. Absent from backups and from releases up
-    /// to 5, where that is all of `version`.
+    /// The updates whose tombstones the sender may lack. Absent from backups, where that is all
+    /// of `version`.
     #[prost(message, optional, tag = "5")]
     pub pruned: Option<Dots>,
     /// Whether the page has only the rows beyond [`PageRequest::since`].
@@ -318,7 +315,7 @@ pub(super) struct TreeResponse {
     /// Empty if the roots are equal.
     #[prost(fixed64, repeated, tag = "3")]
     pub leaves: Vec<u64>,
-    /// As in [`Rows::pruned`].
+    /// As in [`Rows::pruned`]. A response without it is malformed.
     #[prost(message, optional, tag = "4")]
     pub pruned: Option<Dots>,
 }
@@ -331,8 +328,7 @@ pub(super) struct PageRequest {
     pub partition: u32,
     #[prost(message, repeated, tag = "3")]
     pub ranges: Vec<KeyRange>,
-    /// The requester's version vector, if it wants only the rows with later updates. Releases up
-    /// to 5 ignore it, and send all rows.
+    /// The requester's version vector, if it wants only the rows with later updates.
     #[prost(message, optional, tag = "4")]
     pub since: Option<Dots>,
 }

@@ -130,10 +130,9 @@ impl<S: Read> Node<S> {
     ) -> Result<bool, ReplicaError> {
         self.peers[from].moved = envelope.moved.map(PartitionSet);
         let Some(theirs) = self.peers[from].moved else {
-            // An earlier release would look for keys where they no longer are.
-            let is_compatible = self.replica.moved().is_empty();
-            self.counters.ignored_messages += u64::from(!is_compatible);
-            return Ok(is_compatible);
+            // Its sender is too old to know where the keys are.
+            self.counters.ignored_messages += 1;
+            return Ok(false);
         };
         if let Some(Message::Report(report)) = &envelope.message
             && let Some(report) = &report.migration

@@ -126,7 +126,6 @@ impl<S: Read> Node<S> {
             is_disk_full: false,
             overdraft_bytes: 0,
             is_draining: false,
-            allows_redis_types: false,
             migration: Default::default(),
             redis: Default::default(),
             remote_actors: Vec::new(),

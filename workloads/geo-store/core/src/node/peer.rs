@@ -36,7 +36,7 @@ pub(super) struct Peer {
     pub acked_round: u64,
     /// By [`super::barrier::Scope`].
     pub barriers: [Barrier; 2],
-    /// The sources that it had moved at its last message, if it can move any.
+    /// The sources that it had moved at its last message.
     pub moved: Option<PartitionSet>,
     pub import: Import,
     versions: Vec<VersionVector>,
@@ -74,7 +74,7 @@ impl Peer {
             .is_some_and(|(_, at)| now < self.busy_until.max(at + REPORT_TIMEOUT))
     }
 
-    /// A time that its monotonic clock has reached by `own_time`, if it reports that clock.
+    /// A time that its monotonic clock has reached by `own_time`, if it has reported.
     pub fn clock_at(&self, own_time: Duration) -> Option<Duration> {
         let elapsed = own_time.saturating_sub(self.reporter?.1);
         Some(self.clock? + elapsed - elapsed / MAX_DRIFT)
@@ -110,21 +110,6 @@ impl Peer {
         let keeps =
             self.owns(partition) || self.serves(partition) || !self.version(partition).is_empty();
         keeps && !PartitionSet(self.report.uncopied).contains(partition)
-    }
-
-    /// Whether its report comes from release 3 or earlier.
-    pub fn is_release_3(&self) -> bool {
-        self.report.round > 0 && self.report.unix_ms.is_none()
-    }
-
-    /// Whether its report comes from release 4 or earlier.
-    pub fn is_release_4(&self) -> bool {
-        self.report.round > 0 && self.report.migration.is_none()
-    }
-
-    /// Whether its report comes from a build whose replicas do not run Redis commands.
-    pub fn lacks_redis_commands(&self) -> bool {
-        self.report.round > 0 && self.report.allows_redis_types.is_none()
     }
 
     /// The updates that it has reported to be on its disk.

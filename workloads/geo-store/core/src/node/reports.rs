@@ -6,7 +6,6 @@ use std::time::Duration;
 use quorate_store::{Read, StateError};
 
 use super::message::{Message, Report};
-use super::peer::Peer;
 use super::state::Node;
 use crate::causal::Actor;
 use crate::partition_set::PartitionSet;
@@ -21,10 +20,8 @@ impl<S: Read> Node<S> {
         self.round_at = self.now.monotonic;
         self.round_unix_ms = self.now.unix_ms;
         self.forget_departed_peers();
-        // Release 3 would show the contents that a mask hides, and a sole member needs no masks.
-        let uses_masks = !self.peers.is_empty() && !self.peers.iter().any(Peer::is_release_3);
-        self.replica.set_uses_masks(uses_masks);
-        self.update_features();
+        // A sole member needs no masks.
+        self.replica.set_uses_masks(!self.peers.is_empty());
         let is_in_transit = !self.in_transit().is_empty();
         let knows_all_replicas = !self.has_unknown_replicas();
         for partition in self.all_partitions() {
@@ -58,20 +55,6 @@ impl<S: Read> Node<S> {
         (0..self.peers.len()).for_each(|index| self.send_report(index));
     }
 
-    /// Allows the types that release 3 lacks once every member has reported a later one. The result
-    /// is stored and passed on, so that it outlasts a restart while a region is unreachable.
-    fn update_features(&mut self) {
-        let reported = || self.peers.iter().map(|peer| peer.report.allows_redis_types);
-        let is_known = self.allows_redis_types
-            || reported().any(|it| it == Some(true))
-            || reported().all(|it| it.is_some()) && !self.has_unknown_replicas();
-        let allows = is_known && !self.peers.iter().any(Peer::lacks_redis_commands);
-        self.replica.set_allows_redis_types(allows);
-        if std::mem::replace(&mut self.allows_redis_types, allows) != allows {
-            self.save_state();
-        }
-    }
-
     pub(super) fn send_report(&mut self, to: usize) {
         let peer = &self.peers[to];
         let since = peer.acked_round;
@@ -103,7 +86,7 @@ impl<S: Read> Node<S> {
             divergence: self.divergence.clone(),
             unix_ms: Some(self.round_unix_ms),
             uncopied: self.uncopied().0,
-            allows_redis_types: Some(self.allows_redis_types),
+            allows_redis_types: true,
             is_yielding: self.is_yielding(),
             migration: Some(self.migration_report(peer)),
             monotonic_ms: Some(self.now.monotonic.as_millis() as u64),

@@ -32,6 +32,8 @@ struct SavedState {
     /// The partitions without a complete copy, one bit each.
     #[prost(fixed64, tag = "3")]
     uncopied: u64,
+    /// Always true. After a rollback without it, 0.6.0 would refuse sorted sets and lists until it
+    /// has heard from every region.
     #[prost(bool, tag = "4")]
     allows_redis_types: bool,
     /// The moved sources that are not migrated yet. A restored backup has none.
@@ -41,7 +43,7 @@ struct SavedState {
     #[prost(fixed64, tag = "6")]
     served: u64,
     /// Whether the replica's record of its pruned updates is complete. A restore does not set this,
-    /// and releases up to 0.5.0 clear it when they save, because they keep no such record.
+    /// and releases up to 0.5.0 kept no such record.
     #[prost(bool, tag = "7")]
     tracks_pruned: bool,
 }
@@ -156,12 +158,7 @@ impl<S: Read> Node<S> {
         if planted!(ExpiresUnconfirmed) {
             return now_ms;
         }
-        let reported_ms = |peer: &Peer| {
-            if peer.is_release_3() && peer.is_reachable(self.now.monotonic) {
-                return now_ms.saturating_sub(self.config.replica.max_clock_offset_ms);
-            }
-            peer.report.unix_ms.unwrap_or(0)
-        };
+        let reported_ms = |peer: &Peer| peer.report.unix_ms.unwrap_or(0);
         let writers = self.peers.iter().filter(|peer| peer.may_write(partition));
         writers.map(reported_ms).fold(now_ms, u64::min)
     }
@@ -190,7 +187,7 @@ impl<S: Read> Node<S> {
                 .collect(),
             oldest_unstable: age.map(|age| self.now.unix_ms.saturating_sub(age) / 1000),
             uncopied: self.saved_uncopied.0,
-            allows_redis_types: self.allows_redis_types,
+            allows_redis_types: true,
             in_transit: self.in_transit().0,
             served: (self.migration.served & self.in_transit()).0,
             tracks_pruned: true,
@@ -208,7 +205,6 @@ impl<S: Read> Node<S> {
                 .for_each(|partition| self.replica.assume_all_pruned(partition));
         }
         self.saved_uncopied = PartitionSet(saved.uncopied);
-        self.allows_redis_types = saved.allows_redis_types;
         self.migration.served = PartitionSet(saved.served);
         self.mark_migrated(self.replica.moved() - PartitionSet(saved.in_transit));
         for (state, stable) in self.partitions.iter_mut().zip(&saved.stable) {

@@ -57,8 +57,6 @@ pub struct Node<S> {
     /// The new data that peers have added since the disk became full.
     pub(super) overdraft_bytes: usize,
     pub(super) is_draining: bool,
-    /// Whether all members can store the types that release 3 lacks.
-    pub(super) allows_redis_types: bool,
     pub(super) migration: Migration,
     pub(super) redis: Arc<redis::Shared>,
     /// The most recent processes of other regions.

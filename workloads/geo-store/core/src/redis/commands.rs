@@ -52,7 +52,7 @@ impl Spec {
         }
         let (arity, writes, run) = name
             .get(..name_bytes)
-            .and_then(|name| entry(name).or_else(|| release_5_entry(name)))
+            .and_then(entry)
             .ok_or_else(|| unknown_command(args))?;
         if !arity.contains(&args.len()) {
             return Err(Failure::arity(&args[0]));
@@ -106,10 +106,6 @@ impl Spec {
             )
     }
 
-    pub(super) fn needs_release_5(&self) -> bool {
-        release_5_entry(self.name()).is_some()
-    }
-
     /// Whether it uses exactly one key, and so never needs a second member.
     pub fn has_one_key(&self, args: Args<'_>) -> bool {
         matches!((self.run, args.len()), (Run::Key(_), _) | (Run::Keys(_), 2))
@@ -144,6 +140,7 @@ fn entry(name: &[u8]) -> Option<(RangeInclusive<usize>, bool, Run)> {
         b"mset" => (3..=ANY, WRITE, Keys(strings::mset)),
 
         b"sadd" | b"srem" => (3..=ANY, WRITE, Key(sets::update)),
+        b"spop" => (2..=3, WRITE, Key(sets::pop)),
         b"scard" => (2..=2, READ, Key(sets::scard)),
         b"smembers" => (2..=2, READ, Key(sets::smembers)),
         b"sismember" => (3..=3, READ, Key(sets::contains)),
@@ -181,6 +178,13 @@ fn entry(name: &[u8]) -> Option<(RangeInclusive<usize>, bool, Run)> {
         b"lindex" => (3..=3, READ, Key(lists::lindex)),
         b"lrange" => (4..=4, READ, Key(lists::lrange)),
         b"ltrim" => (4..=4, WRITE, Key(lists::ltrim)),
+        b"lrem" => (4..=4, WRITE, Key(lists::lrem)),
+        b"lremat" => (4..=4, WRITE, Key(lists::lremat)),
+        b"lmove" => (5..=5, WRITE, Keys(lists::lmove)),
+        b"rpoplpush" => (3..=3, WRITE, Keys(lists::lmove)),
+        b"blmove" => (6..=6, WRITE, Keys(blocking::lmove)),
+        b"brpoplpush" => (4..=4, WRITE, Keys(blocking::lmove)),
+        b"blpop" | b"brpop" | b"bzpopmin" | b"bzpopmax" => (3..=ANY, WRITE, Keys(blocking::pop)),
 
         b"pfadd" => (2..=ANY, WRITE, Key(hyperloglog::pfadd)),
         b"pfcount" => (2..=ANY, READ, Keys(hyperloglog::pfcount)),
@@ -202,6 +206,9 @@ fn entry(name: &[u8]) -> Option<(RangeInclusive<usize>, bool, Run)> {
         b"dbsize" => (1..=1, READ, NoKey(scan::dbsize)),
         b"flushdb" | b"flushall" => (1..=2, WRITE, NoKey(scan::flush)),
 
+        // A read could be repeated on another replica. The channel picks the replica, as a key does.
+        b"publish" => (3..=3, WRITE, Keys(publish)),
+
         b"eval" => (3..=ANY, WRITE, Script(scripts::eval)),
         b"eval_ro" => (3..=ANY, READ, Script(scripts::eval)),
         b"ping" => (1..=2, READ, NoKey(echo)),
@@ -210,24 +217,6 @@ fn entry(name: &[u8]) -> Option<(RangeInclusive<usize>, bool, Run)> {
         b"select" => (2..=2, READ, NoKey(select)),
         b"unwatch" => (1..=1, READ, NoKey(unwatch)),
 
-        _ => return None,
-    })
-}
-
-/// Like [`entry`], for the commands that release 4 lacks.
-fn release_5_entry(name: &[u8]) -> Option<(RangeInclusive<usize>, bool, Run)> {
-    use Run::{Key, Keys};
-    Some(match name {
-        b"spop" => (2..=3, WRITE, Key(sets::pop)),
-        b"lrem" => (4..=4, WRITE, Key(lists::lrem)),
-        b"lremat" => (4..=4, WRITE, Key(lists::lremat)),
-        b"lmove" => (5..=5, WRITE, Keys(lists::lmove)),
-        b"rpoplpush" => (3..=3, WRITE, Keys(lists::lmove)),
-        b"blmove" => (6..=6, WRITE, Keys(blocking::lmove)),
-        b"brpoplpush" => (4..=4, WRITE, Keys(blocking::lmove)),
-        b"blpop" | b"brpop" | b"bzpopmin" | b"bzpopmax" => (3..=ANY, WRITE, Keys(blocking::pop)),
-        // A read could be repeated on another replica. The channel picks the replica, as a key does.
-        b"publish" => (3..=3, WRITE, Keys(publish)),
         _ => return None,
     })
 }

@@ -6,7 +6,7 @@ use quorate_resp::{Args, Reply, Request, Version};
 use quorate_store::StateError;
 
 use super::call::Call;
-use super::failure::{Failure, Result, check_reply_size, check_reply_within, needs_upgrade};
+use super::failure::{Failure, Result, check_reply_size, check_reply_within};
 use super::{Pipeline, Replies, Shared};
 use crate::api::{Command, Item, MAX_RESPONSE_BYTES, Outcome, Value};
 use crate::pipeline::Publication;
@@ -47,8 +47,6 @@ pub enum Mode {
     Local,
     /// By one request per key.
     Remote,
-    /// By the requests that release 3 knows.
-    OldMembers,
 }
 
 /// The keys of all databases.
@@ -172,7 +170,6 @@ impl Executor<'_> {
     }
 
     fn transaction(&mut self, pipeline: &Pipeline, out: &mut Vec<u8>) -> Result {
-        self.require_upgrade()?;
         // A remote key space could not undo the commands before the refused one.
         if self.keyspace.refuses_conditional_writes() && pipeline.is_conditional() {
             return Err(Failure::MultipleWinners);
@@ -191,13 +188,6 @@ impl Executor<'_> {
         while let Some(args) = reader.read() {
             self.reply_to(args, pipeline.version(), out)?;
             check_reply_size(out.len())?;
-        }
-        Ok(())
-    }
-
-    pub fn require_upgrade(&self) -> Result {
-        if self.keyspace.mode() == Mode::OldMembers {
-            return Err(needs_upgrade().into());
         }
         Ok(())
     }

@@ -124,9 +124,3 @@ pub fn check_reply_within(bytes: usize, max_bytes: usize) -> Result {
 pub fn too_large(command: &str) -> Failure {
     format!("ERR the collection is too large for one reply; use {command}").into()
 }
-
-pub fn needs_upgrade() -> Error {
-    Error::Unavailable(
-        "this command is available once all members of the region are upgraded".into(),
-    )
-}

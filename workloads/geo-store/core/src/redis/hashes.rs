@@ -77,13 +77,11 @@ pub fn hincrby(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
 
 /// `HKEYS key`
 pub fn hkeys(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
-    let Ok(hash) = key.collections() else {
-        return read_all(key, call);
-    };
+    let hash = key.collections();
     call.strings(&hash.field_names()?.ok_or_else(|| too_large("HSCAN"))?)
 }
 
-/// `HGETALL key`, `HVALS key`, and `HKEYS key` on release 3
+/// `HGETALL key` and `HVALS key`
 pub fn read_all(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
     let page = key.page(None, usize::MAX)?;
     if page.as_ref().is_some_and(|it| it.next.is_some()) {
@@ -96,12 +94,10 @@ pub fn read_all(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
         call.reply.array(fields.len());
     }
     for (name, value) in &fields {
-        if call.name != "hvals" {
+        if call.name == "hgetall" {
             call.reply.bulk(name);
         }
-        if call.name != "hkeys" {
-            call.reply.bulk(value);
-        }
+        call.reply.bulk(value);
     }
     Ok(())
 }

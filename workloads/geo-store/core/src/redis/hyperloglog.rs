@@ -54,7 +54,7 @@ fn raise(key: &mut dyn KeyAccess, ranks: &mut dyn Iterator<Item = (usize, u8)>) 
         groups.insert(0, [0; GROUP_REGISTERS]);
     }
     for (number, group) in groups {
-        has_changed |= key.collections()?.raise(number, group)?;
+        has_changed |= key.collections().raise(number, group)?;
     }
     Ok(has_changed)
 }

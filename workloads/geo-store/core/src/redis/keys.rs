@@ -88,7 +88,6 @@ pub fn ttl(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
 
 /// `RENAME source destination` and `RENAMENX`. They copy the value, and then delete the source.
 pub fn rename(executor: &mut Executor<'_>, call: &mut Call<'_>) -> Result {
-    executor.require_upgrade()?;
     let (args, replaces) = (call.args, call.name == "rename");
     let (source, target) = (&args[1], &args[2]);
     let run = |executor: &mut Executor<'_>, key, operation| {

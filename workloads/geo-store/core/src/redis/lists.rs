@@ -16,19 +16,19 @@ use crate::replica::{Collections, KeyAccess, batches};
 /// `LPUSH key element [element ...]` and `RPUSH`
 pub fn push(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
     for element in call.args.from(2).iter() {
-        key.collections()?.push(element, call.name == "lpush")?;
+        key.collections().push(element, call.name == "lpush")?;
     }
     llen(key, call)
 }
 
 /// `LLEN key`
 pub fn llen(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
-    call.count(key.collections()?.count(List)?)
+    call.count(key.collections().count(List)?)
 }
 
 /// `LPOP key [count]` and `RPOP key [count]`
 pub fn pop(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
-    let (count, list, is_back) = (call.pop_count()?, key.collections()?, call.name == "rpop");
+    let (count, list, is_back) = (call.pop_count()?, key.collections(), call.name == "rpop");
     let len = list.count(List)?;
     let ranks = list.end(List, count, is_back)?;
     let mut values = elements(list, ranks.clone(), call)?;
@@ -45,21 +45,21 @@ pub fn pop(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
 
 /// `LINDEX key index`
 pub fn lindex(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
-    let list = key.collections()?;
+    let list = key.collections();
     let ranks = selected(list, call)?;
     call.optional(elements(list, ranks, call)?.pop().as_deref())
 }
 
 /// `LRANGE key start stop`
 pub fn lrange(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
-    let list = key.collections()?;
+    let list = key.collections();
     let ranks = selected(list, call)?;
     call.strings(&elements(list, ranks, call)?)
 }
 
 /// `LTRIM key start stop`
 pub fn ltrim(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
-    let list = key.collections()?;
+    let list = key.collections();
     let kept = selected(list, call)?;
     let len = list.count(List)?;
     call.remove_ranks(list, List, kept.end..len)?;
@@ -70,7 +70,7 @@ pub fn ltrim(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
 /// `LREM key count element`
 pub fn lrem(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
     let count = integer(&call.args[2])?;
-    let list = key.collections()?;
+    let list = key.collections();
     let mut batches: Vec<_> = batches(0..list.count(List)?).collect();
     if count < 0 {
         batches.reverse();
@@ -101,7 +101,6 @@ pub fn lrem(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
 /// If the lists are on different members, each step is a request that can fail. The push therefore
 /// comes first: a failure can leave the element in both lists, but not in neither.
 pub fn lmove(executor: &mut Executor<'_>, call: &mut Call<'_>) -> Result {
-    executor.require_upgrade()?;
     let args = call.args;
     let [source, target] = [&args[1], &args[2]];
     let [from_left, to_left] = if call.name.ends_with("rpoplpush") {
@@ -141,7 +140,7 @@ pub fn lmove(executor: &mut Executor<'_>, call: &mut Call<'_>) -> Result {
 
 /// The internal command `LREMAT key index element`, which removes the element if it is there.
 pub fn lremat(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
-    let list = key.collections()?;
+    let list = key.collections();
     let index = integer(&call.args[2])?;
     let ranks = index_range(index, index, list.count(List)?);
     let is_there = elements(list, ranks.clone(), call)?.pop().as_deref() == call.args.get(3);

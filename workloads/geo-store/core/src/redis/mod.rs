@@ -32,7 +32,6 @@ pub use crate::pipeline::{Pipeline, Publication, Replies, Watch};
 pub use blocking::blocking_timeout;
 pub use executor::Spec;
 pub(crate) use executor::execute;
-pub(crate) use failure::needs_upgrade;
 pub use failure::{Failure, quoted};
 pub(crate) use local::LocalKeyspace;
 pub use quorate_lua::NO_SCRIPT;

@@ -105,10 +105,6 @@ impl Pipeline {
         self.any(|args| Spec::of(args).is_ok_and(|it| it.needs_space()))
     }
 
-    pub(crate) fn needs_release_5(&self) -> bool {
-        self.any(|args| Spec::of(args).is_ok_and(|it| it.needs_release_5()))
-    }
-
     pub(super) fn is_conditional(&self) -> bool {
         !self.watches.is_empty()
             || self.any(|args| Spec::of(args).is_ok_and(|it| it.is_conditional(args)))
@@ -151,15 +147,6 @@ impl CommandReader<'_> {
 }
 
 impl Replies {
-    pub(crate) fn mixed_releases() -> Self {
-        Self {
-            is_remote: true,
-            has_old_members: true,
-            is_temporary: true,
-            ..Self::default()
-        }
-    }
-
     /// The replies in the outcomes of a [`Command::Redis`].
     pub fn of(mut outcomes: Vec<Outcome>) -> Result<Self, super::Failure> {
         match outcomes.pop() {

@@ -6,12 +6,10 @@ use super::call::Call;
 use super::executor::{
     KeyCommand, Keyspace, Mode, Run, Spec, execute, outcome_bytes, validate_all,
 };
-use super::failure::{Result, check_reply_size, needs_upgrade};
+use super::failure::{Failure, Result, check_reply_size};
 use super::{Pipeline, Replies, Shared};
-use crate::api::{Command, Error, Outcome, Step};
-use crate::database::stored_key;
+use crate::api::{Command, Error, Outcome};
 use crate::pipeline::Publication;
-use crate::replica::{Collections, KeyAccess, ReplicaError};
 
 /// The most commands that are submitted together. Each read can return a value of the largest size.
 const READ_BATCH: usize = 32;
@@ -25,12 +23,9 @@ type Response<T> = std::result::Result<T, Error>;
 type Submit<'a> = &'a dyn Fn(Vec<Command>) -> Vec<Response<Vec<Outcome>>>;
 
 /// Runs what a replica has returned as [`Replies::is_remote`].
-#[derive(Clone, Copy)]
 pub struct RemoteKeyspace<'a> {
     /// Runs each command on its first replica, and waits for the results.
     pub submit: Submit<'a>,
-    /// See [`Replies::has_old_members`].
-    pub has_old_members: bool,
     /// See [`Replies::requires_single_winner`].
     pub requires_single_winner: bool,
 }
@@ -85,7 +80,7 @@ impl RemoteKeyspace<'_> {
         pipeline.push(Spec::of(call.args)?, call.args);
         let replies = Replies::of(self.call(pipeline.into())?)?;
         if replies.is_remote {
-            return Err(needs_upgrade().into());
+            return Err(Failure::NotLocal.to_string().into());
         }
         call.reply.out.extend(replies.output);
         Ok(())
@@ -94,29 +89,15 @@ impl RemoteKeyspace<'_> {
 
 impl Keyspace for RemoteKeyspace<'_> {
     fn mode(&self) -> Mode {
-        if self.has_old_members {
-            Mode::OldMembers
-        } else {
-            Mode::Remote
-        }
+        Mode::Remote
     }
 
     fn refuses_conditional_writes(&self) -> bool {
         self.requires_single_winner
     }
 
-    fn run_on_key(&mut self, run: KeyCommand, call: &mut Call<'_>) -> Result {
-        if !self.has_old_members {
-            return self.forward(call);
-        }
-        let key = stored_key(call.database, &call.args[1]).into_owned().into();
-        run(
-            &mut RemoteKey {
-                keyspace: *self,
-                key,
-            },
-            call,
-        )
+    fn run_on_key(&mut self, _: KeyCommand, call: &mut Call<'_>) -> Result {
+        self.forward(call)
     }
 
     fn run_all(&mut self, commands: Vec<Command>) -> Result<Vec<Outcome>> {
@@ -156,24 +137,5 @@ impl Keyspace for RemoteKeyspace<'_> {
 
     fn written_bytes(&self) -> usize {
         0
-    }
-}
-
-/// A key whose replica may run release 3.
-struct RemoteKey<'a> {
-    keyspace: RemoteKeyspace<'a>,
-    key: bytes::Bytes,
-}
-
-impl KeyAccess for RemoteKey<'_> {
-    fn steps(&mut self, steps: &[Step]) -> std::result::Result<Vec<Outcome>, ReplicaError> {
-        Ok(self.keyspace.call(Command::Key {
-            key: self.key.clone(),
-            steps: steps.to_vec(),
-        })?)
-    }
-
-    fn collections(&mut self) -> Response<&mut dyn Collections> {
-        Err(needs_upgrade())
     }
 }

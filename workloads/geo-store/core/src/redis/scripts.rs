@@ -42,7 +42,6 @@ fn start(shared: &Shared) -> Result<Interpreter> {
 
 /// `EVAL script numkeys [key ...] [arg ...]` and `EVAL_RO`
 pub fn eval(executor: &mut Executor<'_>, call: &mut Call<'_>) -> Result {
-    executor.require_upgrade()?;
     INTERPRETER.with(|cell| {
         if cell.get().is_none() {
             _ = cell.set(start(call.shared)?);

@@ -30,8 +30,6 @@ pub fn update(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
 /// `SPOP key [count]`. A set has no index by rank, so it picks at random from a window of members.
 /// The window goes round the set, so that no member starves.
 pub fn pop(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
-    // The read and the removal are atomic only on the replica.
-    key.collections()?;
     let count = call.pop_count()?;
     let window = count.saturating_add(POP_CANDIDATES);
     let key_hash = hash(&stored_key(call.database, &call.args[1]));

@@ -30,7 +30,7 @@ fn ranks(set: &mut dyn Collections, interval: &Interval<'_>) -> Result<Range<usi
 
 /// `ZADD key [NX | XX] [GT | LT] [CH] [INCR] score member ...` and `ZINCRBY key amount member`
 pub fn add(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
-    let (request, set) = (Add::parse(call.name, call.args)?, key.collections()?);
+    let (request, set) = (Add::parse(call.name, call.args)?, key.collections());
     let (mut count, mut last) = (0, None);
     for &(member, given) in &request.members {
         let old = score(set, member)?;
@@ -50,7 +50,7 @@ pub fn add(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
 
 /// `ZREM key member [member ...]`
 pub fn remove(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
-    let (set, mut count) = (key.collections()?, 0);
+    let (set, mut count) = (key.collections(), 0);
     for member in call.args.from(2).iter() {
         count += usize::from(set.remove_child(SortedSet, member)?);
     }
@@ -63,24 +63,24 @@ pub fn scores(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
         call.reply.array(call.args.len() - 2);
     }
     for member in call.args.from(2).iter() {
-        double::reply(&mut call.reply, score(key.collections()?, member)?);
+        double::reply(&mut call.reply, score(key.collections(), member)?);
     }
     Ok(())
 }
 
 /// `ZCARD key`
 pub fn cardinality(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
-    call.count(key.collections()?.count(SortedSet)?)
+    call.count(key.collections().count(SortedSet)?)
 }
 
 /// `ZCOUNT key min max` and `ZLEXCOUNT key min max`
 pub fn count(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
-    call.count(ranks(key.collections()?, &Interval::parse(call.name, call.args)?)?.len())
+    call.count(ranks(key.collections(), &Interval::parse(call.name, call.args)?)?.len())
 }
 
 /// `ZRANK key member` and `ZREVRANK key member`
 pub fn rank(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
-    let (set, member) = (key.collections()?, &call.args[2]);
+    let (set, member) = (key.collections(), &call.args[2]);
     let Some(own) = score(set, member)? else {
         return call.optional(None);
     };
@@ -94,14 +94,14 @@ pub fn rank(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
 
 /// `ZRANGE` and its older forms
 pub fn range(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
-    let (query, set) = (RangeQuery::parse(call.name, call.args)?, key.collections()?);
+    let (query, set) = (RangeQuery::parse(call.name, call.args)?, key.collections());
     let ranks = query.select(ranks(set, &query.interval)?);
     reply_members(set, call, ranks, query.is_reversed, query.with_scores)
 }
 
 /// `ZREMRANGEBYRANK`, `ZREMRANGEBYSCORE` and `ZREMRANGEBYLEX`, each with a key and two bounds
 pub fn remove_range(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
-    let set = key.collections()?;
+    let set = key.collections();
     let ranks = ranks(set, &Interval::parse(call.name, call.args)?)?;
     call.count(ranks.len())?;
     call.remove_ranks(set, SortedSet, ranks)
@@ -109,11 +109,7 @@ pub fn remove_range(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
 
 /// `ZPOPMIN key [count]` and `ZPOPMAX key [count]`
 pub fn pop(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
-    let (count, set, is_max) = (
-        call.pop_count()?,
-        key.collections()?,
-        call.name == "zpopmax",
-    );
+    let (count, set, is_max) = (call.pop_count()?, key.collections(), call.name == "zpopmax");
     let ranks = set.end(SortedSet, count, is_max)?;
     reply_members(set, call, ranks.clone(), is_max, true)?;
     call.remove_ranks(set, SortedSet, ranks)

@@ -40,8 +40,6 @@ pub fn mget(executor: &mut Executor<'_>, call: &mut Call<'_>) -> Result {
 
 /// `GETDEL key`
 pub fn getdel(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
-    // A key on release 3 is not rolled back, so its type is checked first.
-    read(key)?;
     let outcomes = key.steps(&[step(get_string()), step(Operation::Delete)])?;
     call.optional(string(outcomes.into_iter().next())?.as_deref())
 }
@@ -154,7 +152,7 @@ pub fn increment_float(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
         .zip(Decimal::parse(&call.args[last]))
         .and_then(|(old, by)| old.checked_add(by));
     let new = exact.map_or_else(|| rounded.to_string(), |it| it.to_string());
-    key.collections()?.increment_to(&path, &new)?;
+    key.collections().increment_to(&path, &new)?;
     call.reply.text(new);
     Ok(())
 }

@@ -22,7 +22,7 @@ use super::transaction::{DELTA_BYTES, Transaction};
 use super::validate::{check_value, names};
 use super::value::{self, wrong_type};
 use super::{ReplicaError, float};
-use crate::api::{DataType, Error};
+use crate::api::DataType;
 
 type Result<T> = std::result::Result<T, ReplicaError>;
 
@@ -112,7 +112,6 @@ impl<S: Read> Collections for Transaction<'_, S> {
     }
 
     fn increment_to(&mut self, path: &[Bytes], new: &str) -> Result<()> {
-        self.check_redis_types()?;
         let mut target = self.prepare(path)?;
         match self.existing_type(&mut target, DataType::LwwRegister)? {
             None | Some(DataType::LwwRegister | DataType::PnCounter) => {}
@@ -249,7 +248,6 @@ impl<S: Read> Transaction<'_, S> {
         name: &[u8],
         update: &dyn Fn(&mut Self, &mut Row),
     ) -> Result<()> {
-        self.check_redis_types()?;
         names([name])?;
         let (mut target, marker) = (self.prepare(&[])?, Kind::Value(data_type));
         if let Some(other) = self
@@ -267,13 +265,5 @@ impl<S: Read> Transaction<'_, S> {
         row.increment(self.own_entry(Kind::FloatCounter), |total| {
             float::advance(total, by)
         });
-    }
-
-    fn check_redis_types(&self) -> Result<()> {
-        if self.allows_redis_types {
-            return Ok(());
-        }
-        let message = "this data type is available once every member of every region is upgraded, and has been reached once";
-        Err(Error::Unavailable(message.into()).into())
     }
 }

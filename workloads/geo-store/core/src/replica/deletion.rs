@@ -21,9 +21,7 @@ type Matches<'a> = &'a dyn Fn(&Entry) -> bool;
 impl<S: Read> Transaction<'_, S> {
     /// Removes or hides all observed updates of a row and its descendants.
     pub fn delete(&mut self, record: Record) -> Result<(), StateError> {
-        // The release that added the Redis types also added masks.
-        let may_hide = record.key == self.head().key && self.allows_redis_types;
-        if !may_hide {
+        if record.key != self.head().key {
             return self.delete_matching(record, &|_| true);
         }
         let left = MAX_DELETED_BYTES.saturating_sub(self.table.deleted_bytes);

@@ -17,16 +17,11 @@ pub trait KeyAccess {
     /// Runs steps. After an error other than a failed precondition, the command must fail.
     fn steps(&mut self, steps: &[Step]) -> Result<Vec<Outcome>, ReplicaError>;
     /// The operations that have no [`Step`].
-    fn collections(&mut self) -> Result<&mut dyn Collections, Error>;
-
+    fn collections(&mut self) -> &mut dyn Collections;
     /// The shortcut of `SET` without options.
-    fn try_set(&mut self, _value: &[u8]) -> Option<()> {
-        None
-    }
+    fn try_set(&mut self, value: &[u8]) -> Option<()>;
     /// The shortcut of `INCRBY`.
-    fn try_increment(&mut self, _by: i64) -> Option<i128> {
-        None
-    }
+    fn try_increment(&mut self, by: i64) -> Option<i128>;
 }
 
 impl<S: Read> KeyAccess for Transaction<'_, S> {
@@ -35,8 +30,8 @@ impl<S: Read> KeyAccess for Transaction<'_, S> {
         self.run(steps)
     }
 
-    fn collections(&mut self) -> Result<&mut dyn Collections, Error> {
-        Ok(self)
+    fn collections(&mut self) -> &mut dyn Collections {
+        self
     }
 
     fn try_set(&mut self, value: &[u8]) -> Option<()> {
@@ -114,10 +109,5 @@ impl<S: Read> Replica<S> {
     /// A number that changes when the key does.
     pub(crate) fn watch(&mut self, key: &[u8]) -> u64 {
         self.watched.version(crate::ring::hash(key))
-    }
-
-    /// Sets whether sorted sets, lists, HyperLogLogs and float increments may be written (the default).
-    pub fn set_allows_redis_types(&mut self, allows: bool) {
-        self.allows_redis_types = allows;
     }
 }

@@ -149,7 +149,6 @@ impl<S: Read> Replica<S> {
             clock: HybridClock::default(),
             is_new,
             uses_masks: true,
-            allows_redis_types: true,
             journal: None,
             watched: watched::WatchedKeys::new(config.actor),
             local_state,

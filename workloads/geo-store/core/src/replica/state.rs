@@ -20,7 +20,6 @@ pub struct Replica<S> {
     pub(super) clock: HybridClock,
     pub(super) is_new: bool,
     pub(super) uses_masks: bool,
-    pub(super) allows_redis_types: bool,
     pub(super) journal: Option<Vec<Undo>>,
     pub(super) watched: WatchedKeys,
     pub(super) local_state: Bytes,

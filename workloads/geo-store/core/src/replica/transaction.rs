@@ -36,8 +36,6 @@ pub struct Transaction<'a, S> {
     pub clock: HybridClock,
     /// See [`Replica::set_uses_masks`].
     pub uses_masks: bool,
-    /// See [`Replica::set_allows_redis_types`].
-    pub allows_redis_types: bool,
     /// The dot of the delta that is being built.
     pub dot: Dot,
     pub table: &'a mut Table<S>,
@@ -94,7 +92,6 @@ impl<S: Read> Replica<S> {
             environment,
             clock: self.clock,
             uses_masks: self.uses_masks,
-            allows_redis_types: self.allows_redis_types,
             dot: first,
             savepoint: self.table.savepoint(bucket),
             may_undo: true,

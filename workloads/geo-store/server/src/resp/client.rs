@@ -197,7 +197,6 @@ impl Client {
             };
             RemoteKeyspace {
                 submit,
-                has_old_members: returned.has_old_members,
                 requires_single_winner: returned.requires_single_winner,
             }
             .execute(&pipeline, handle.redis(), unix_time().as_millis() as u64)

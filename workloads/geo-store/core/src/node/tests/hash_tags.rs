@@ -214,17 +214,10 @@ fn what_spans_members_is_refused_unless_it_has_no_keys() {
 }
 
 #[test]
-fn nothing_moves_until_every_member_is_upgraded_and_allows_it() {
+fn nothing_moves_until_every_member_allows_it() {
     let mut cluster = Cluster::unmigrated(&[("eu", 2, 1), ("us", 1, 1)]);
     cluster.allow([0, 1]);
     cluster.wait(3000);
-    cluster.allow([2]);
-    cluster.isolated = vec![2];
-    for (node, _) in &mut cluster.nodes[..2] {
-        node.peers[1].report.migration = None;
-    }
-    cluster.nodes[2].0.peers[0].report.migration = None;
-    cluster.wait(1000);
     assert!(
         cluster
             .nodes
@@ -232,7 +225,7 @@ fn nothing_moves_until_every_member_is_upgraded_and_allows_it() {
             .all(|it| it.0.replica.moved().is_empty())
     );
     assert_eq!(cluster.status(0).unmigrated_partitions, 8);
-    cluster.isolated.clear();
+    cluster.allow([2]);
     cluster.migrate();
 }
 

@@ -210,23 +210,6 @@ fn sequential_increments_round_as_one_double_does() {
 }
 
 #[test]
-fn new_types_wait_for_every_region_and_then_outlast_a_restart_in_a_partition() {
-    let mut cluster = Cluster::two_regions();
-    cluster.isolated = vec![1];
-    cluster.nodes[0].0.peers[0].report.allows_redis_types = None;
-    cluster.wait(500);
-    for command in ["zadd k 1 a", "lpush k a", "pfadd k", "incrbyfloat k 1"] {
-        assert!(cluster.redis(0, command).starts_with("-TRYAGAIN"));
-    }
-    assert_eq!(cluster.redis(0, INCREMENT), "+OK");
-    cluster.isolated.clear();
-    cluster.wait(500);
-    cluster.isolated = vec![1];
-    cluster.restart(0);
-    assert_eq!(cluster.redis(0, "zadd k 1 a"), ":1");
-}
-
-#[test]
 fn the_shortcuts_store_what_the_steps_do() {
     let (mut fast, mut general, mut rng) = (
         Cluster::two_regions(),
@@ -291,18 +274,6 @@ fn a_message_reaches_each_member_of_its_region_unless_its_transaction_is_undone(
     cluster.wait(500);
     cluster.notified.sort_unstable();
     assert_eq!(cluster.notified, [0, 1, 2]);
-}
-
-#[test]
-fn newer_commands_are_refused_whole_while_a_member_runs_release_4() {
-    let mut cluster = Cluster::start();
-    cluster.nodes[1].0.peers[0].report.migration = None;
-    let request = redis_request(pipeline("incr n, lrem l 0 a"));
-    assert!(matches!(
-        cluster.send(1, request).0,
-        Err(Error::Unavailable(_))
-    ));
-    assert_eq!(cluster.redis(1, "incr n"), ":1");
 }
 
 #[test]

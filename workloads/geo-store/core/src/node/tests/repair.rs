@@ -143,33 +143,6 @@ fn an_old_disk_loses_a_key_whose_tombstone_is_pruned_before_it_adopts_a_version(
 }
 
 #[test]
-fn a_source_that_ignores_the_version_in_a_request_repairs_with_whole_leaves() {
-    let mut cluster = Cluster::with_old_data();
-    cluster.miss_writes();
-    cluster.isolated.clear();
-    while cluster.status(1).counters.anti_entropy_exchanges == 0 {
-        // Leaves out the fields that release 5 does not know.
-        if let Some((to, bytes)) = cluster.messages.front().cloned() {
-            let envelope = message::decode(bytes).unwrap();
-            let mut body = envelope.message.unwrap();
-            match &mut body {
-                Message::PageRequest(request) => request.since = None,
-                Message::PageResponse(response) => response.rows.as_mut().unwrap().pruned = None,
-                Message::TreeResponse(response) => response.pruned = None,
-                _ => {}
-            }
-            let moved = crate::node::PartitionSet(envelope.moved.unwrap());
-            let [from, to] = [cluster.id(1 - to), cluster.id(to)];
-            cluster.messages[0].1 = message::encode(&from, envelope.actor, moved, &to, body);
-        }
-        cluster.advance();
-    }
-    let [_, b] = cluster.heal();
-    assert_eq!(b.anti_entropy_full_transfers, 1);
-    assert!(b.anti_entropy_bytes > OLD_BYTES);
-}
-
-#[test]
 fn a_copy_of_one_large_collection_continues_after_its_source_was_silent() {
     let mut cluster = Cluster::two_regions();
     cluster.write(0, WriteLevel::One, add_many(20_000));
