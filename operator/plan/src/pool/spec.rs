@@ -334,25 +334,27 @@ impl Pool {
         }
     }
 
-    /// Gives the members a bucket or a shared volume, through flags that start with `name`.
+    /// Gives the members a bucket or a shared volume, through the variables of its location, its
+    /// folder and its credentials' folder. They belong to the template, like the mounts.
     pub(crate) fn add_object_store(
         &mut self,
         name: &str,
+        [location_variable, dir, credentials_dir]: [&'static str; 3],
         location: &BackupLocation,
         access: &StoreAccess,
     ) {
-        self.flags
-            .push(format!("--{name}-location={}", json!(location)));
+        let environment = &mut self.program.environment;
+        environment.push((location_variable, json!(location).to_string()));
         self.egress_urls.extend(location.url());
-        let (flag, parent, source) = match access.mount.clone() {
+        let (variable, parent, source) = match access.mount.clone() {
             None => return,
-            Some(BackupMount::Claim(claim)) => ("dir", "/var", MountSource::Claim(claim)),
+            Some(BackupMount::Claim(claim)) => (dir, "/var", MountSource::Claim(claim)),
             Some(BackupMount::Credentials(secret)) => {
-                ("credentials-dir", "/etc", MountSource::Secret(secret))
+                (credentials_dir, "/etc", MountSource::Secret(secret))
             }
         };
         let path = format!("{parent}/quorate-{name}");
-        self.flags.push(format!("--{name}-{flag}={path}"));
+        environment.push((variable, path.clone()));
         self.mounts.push(Mount { path, source });
     }
 

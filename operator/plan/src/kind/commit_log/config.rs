@@ -51,7 +51,6 @@ pub(super) fn lines(valid: &ValidCommitLog) -> String {
         true => format!("brokers: {SEVERAL}\n"),
         false => String::new(),
     };
-    // An older broker rejects this key, so it is written only when it differs from the default.
     if valid.topics.auto_create == Some(false) {
         others.push_str("autoCreateTopics: false\n");
     }
@@ -67,11 +66,6 @@ pub(super) fn lines(valid: &ValidCommitLog) -> String {
     if valid.external_listener.is_some() {
         let _ = writeln!(others, "externalPort: {}", EXTERNAL_PORT.number);
     }
-    // A variable overrides this key. It makes an older broker refuse to start rather than start empty.
-    if valid.common.backup.source.is_some() {
-        others.push_str("backupFile: backup.json\n");
-    }
-    // Keys and not variables: an older broker must refuse to start rather than serve without authentication.
     if let Some(auth) = &valid.auth {
         let _ = writeln!(others, "superUsers: {}", json!(auth.super_users.join(";")));
         let _ = writeln!(

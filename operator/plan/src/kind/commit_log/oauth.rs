@@ -52,7 +52,6 @@ pub(super) fn check(spec: &CommitLogSpec, errors: &mut ValidationErrors) {
 
 /// Adds the settings and the CA.
 pub(super) fn add_to(program: &mut Program, oauth: &CommitLogOauth) {
-    // Keys and not variables: an older broker must refuse to start rather than ignore the issuer.
     for (key, value) in [
         ("oauthIssuer", Some(&oauth.issuer)),
         ("oauthJwksUrl", Some(&oauth.jwks_url)),

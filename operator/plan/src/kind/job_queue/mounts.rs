@@ -1,6 +1,4 @@
 //! Mounts a tenant's grants in its workers, and webhook Secrets in the schedulers.
-//!
-//! The folders are passed as flags, so that an older image refuses them instead of ignoring them.
 
 use crate::pool::{Mount, MountSource, Pool};
 use crate::{Env, Platform};
@@ -9,7 +7,7 @@ use crate::{Env, Platform};
 pub(super) fn add_secrets(pool: &mut Pool, names: &[String], env: &Env) {
     add_folder(
         pool,
-        "secrets-dir",
+        "QUORATE_SECRETS_DIR",
         "/etc/quorate-secrets",
         names,
         MountSource::OptionalSecret,
@@ -20,7 +18,7 @@ pub(super) fn add_secrets(pool: &mut Pool, names: &[String], env: &Env) {
 pub(super) fn add_volumes(pool: &mut Pool, claims: &[String], env: &Env) {
     add_folder(
         pool,
-        "volumes-dir",
+        "QUORATE_VOLUMES_DIR",
         "/var/quorate-volumes",
         claims,
         MountSource::Claim,
@@ -30,7 +28,7 @@ pub(super) fn add_volumes(pool: &mut Pool, claims: &[String], env: &Env) {
 
 fn add_folder(
     pool: &mut Pool,
-    flag: &str,
+    variable: &'static str,
     folder: &str,
     names: &[String],
     source: fn(String) -> MountSource,
@@ -39,7 +37,7 @@ fn add_folder(
     if names.is_empty() {
         return;
     }
-    pool.flags.push(format!("--{flag}={folder}"));
+    pool.program.environment.push((variable, folder.into()));
     if env.platform == Platform::Local {
         // `quorate up` relocates only the paths of mounts.
         pool.mounts.push(Mount {

@@ -100,14 +100,19 @@ fn schedulers(valid: &ValidJobQueue) -> Pool {
     };
     if uses_api_server {
         configure_staging(&mut pool, valid);
-        pool.flags.extend(inherited_metadata_flag(valid));
+        pool.program.config.extend(inherited_metadata_line(valid));
     }
     let webhooks = || policy.webhooks.iter();
     let secrets: Vec<_> = webhooks().filter_map(|it| it.url_secret.clone()).collect();
     mounts::add_secrets(&mut pool, &canonical::set(&secrets), &valid.env);
     pool.egress_urls = webhooks().filter_map(|it| it.url.clone()).collect();
     if let Some((location, access)) = &valid.files {
-        pool.add_object_store("files", location, access);
+        let variables = [
+            "QUORATE_FILES_LOCATION",
+            "QUORATE_FILES_DIR",
+            "QUORATE_FILES_CREDENTIALS_DIR",
+        ];
+        pool.add_object_store("files", variables, location, access);
     }
     pool
 }
@@ -124,13 +129,11 @@ fn configure_staging(pool: &mut Pool, valid: &ValidJobQueue) {
 }
 
 /// The schedulers create Pods, a NetworkPolicy and a Service in the tenants' namespaces.
-fn inherited_metadata_flag(valid: &ValidJobQueue) -> Option<String> {
+fn inherited_metadata_line(valid: &ValidJobQueue) -> Option<String> {
     let inherited = Some(&valid.common.owner.inherited).filter(|it| !it.is_empty())?;
-    // The kubelet would expand `$(NAME)` in an argument.
-    let json = serde_json::json!(inherited)
-        .to_string()
-        .replace('$', "\\u0024");
-    Some(format!("--inherited-metadata={json}"))
+    // The setting is JSON text.
+    let text = serde_json::json!(inherited).to_string();
+    Some(format!("inheritedMetadata: {}\n", serde_json::json!(text)))
 }
 
 fn workers(valid: &ValidJobQueue) -> impl Iterator<Item = Pool> {

@@ -101,8 +101,10 @@ impl Bindings {
 
     pub fn add_to(&self, pool: &mut Pool) {
         if self.connections != Connections::default() {
-            pool.flags
-                .push(format!("--connections={}", json!(self.connections)));
+            let connections = json!(self.connections).to_string();
+            pool.program
+                .environment
+                .push(("QUORATE_CONNECTIONS", connections));
         }
         pool.upstream.clone_from(&self.upstream);
         pool.mounts.extend_from_slice(&self.mounts);

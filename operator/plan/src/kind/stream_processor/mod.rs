@@ -165,11 +165,7 @@ impl StatefulKind for StreamProcessors {
             binary: Self::BINARY,
             ports: PORTS.to_vec(),
             is_zone_aware: false,
-            environment: Vec::from_iter(
-                valid
-                    .drops_late_rows
-                    .then(|| ("QUORATE_DROP_LATE_ROWS", "true".into())),
-            ),
+            environment: Vec::new(),
             secrets: Vec::new(),
             config,
             live_file: None,
@@ -178,9 +174,17 @@ impl StatefulKind for StreamProcessors {
         };
         let program = with_password(program, valid.auth.as_ref());
         let mut pool = Pool::new(&valid.common, POOL, valid.replicas, program);
+        if valid.drops_late_rows {
+            pool.flags.push("--drop-late-rows=true".into());
+        }
         valid.bindings.add_to(&mut pool);
         if let Some((location, access)) = &valid.checkpoints {
-            pool.add_object_store("checkpoint", location, access);
+            let variables = [
+                "QUORATE_CHECKPOINT_LOCATION",
+                "QUORATE_CHECKPOINT_DIR",
+                "QUORATE_CHECKPOINT_CREDENTIALS_DIR",
+            ];
+            pool.add_object_store("checkpoint", variables, location, access);
         }
         vec![pool]
     }
