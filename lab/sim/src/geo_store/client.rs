@@ -148,6 +148,7 @@ impl World {
                 ReadLevel::One
             },
             session: None,
+            reply_room: None,
         };
         (request, index)
     }

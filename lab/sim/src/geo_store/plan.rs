@@ -142,6 +142,7 @@ impl Target for GeoStore {
                     .or_default()
                     .clone()
             }),
+            reply_room: None,
         };
         world.step(at, Input::Request(call.id, request));
     }

@@ -60,6 +60,7 @@ impl World {
             write,
             read,
             session: None,
+            reply_room: None,
         })
     }
 

@@ -105,6 +105,7 @@ impl World {
                 write: WriteLevel::One,
                 read: ReadLevel::One,
                 session: None,
+                reply_room: None,
             };
             self.step(at, Input::Request(id, request));
         }

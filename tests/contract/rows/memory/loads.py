@@ -112,8 +112,6 @@ class Load:
     # The size of its largest request or reply, which the budget may admit alone.
     size: int
     setup: Steps = field(default=list, kw_only=True)
-    # The bytes by which the member is known to overdraw the budget beyond that.
-    overdraft: int = field(default=0, kw_only=True)
 
     def run(self, run: Run) -> None:
         raise NotImplementedError

@@ -59,7 +59,7 @@ def drive(run: Run, load: Load, oversized: int) -> None:
     for use, peak in budget["peak_bytes"].items():
         limit = budget["limit_bytes"][use]
         # The peak never falls, so a later load is blamed only if it has raised it.
-        if peak > limit + (0 if use == "connection" else oversized + load.overdraft) and peak > before["peak_bytes"][use]:
+        if peak > limit + (0 if use == "connection" else oversized) and peak > before["peak_bytes"][use]:
             run.failures[f"the {use} budget of {limit / MIB:.1f} MiB peaked at {peak / MIB:.1f} MiB"] += 1
 
 

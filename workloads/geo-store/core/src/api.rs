@@ -125,6 +125,9 @@ pub struct Request {
     pub read: ReadLevel,
     /// The client's session, if it wants session guarantees. A new session has no dependencies.
     pub session: Option<Dependencies>,
+    /// The most [`Response::bytes`] that the client's member has memory for. A request whose
+    /// response would be larger is undone, and fails with [`Error::NeedsReplyRoom`].
+    pub reply_room: Option<usize>,
 }
 
 /// The body of a [`Request`].
@@ -295,6 +298,14 @@ pub struct Response {
     pub session: Option<Dependencies>,
 }
 
+impl Response {
+    /// The approximate memory of its values and Redis replies.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.outcomes.iter().map(Outcome::bytes).sum()
+    }
+}
+
 /// The result of one step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
@@ -319,6 +330,36 @@ pub enum Outcome {
     },
     /// The replies to Redis commands.
     Redis(Replies),
+}
+
+impl Outcome {
+    pub(crate) fn bytes(&self) -> usize {
+        match self {
+            Self::Redis(replies) => replies.output.len(),
+            Self::Value(Some(item)) => item.bytes(),
+            Self::Keys { keys, .. } => keys.iter().map(|(key, _)| name_bytes(key)).sum(),
+            _ => 0,
+        }
+    }
+}
+
+impl Item {
+    fn bytes(&self) -> usize {
+        let field_bytes = |(name, item): &(Bytes, Self)| name_bytes(name) + item.bytes();
+        size_of::<Self>()
+            + match &self.value {
+                Value::Counter(_) => 0,
+                Value::Register(value) => value.len(),
+                Value::Siblings(values, _) | Value::Set(values) => {
+                    values.iter().map(name_bytes).sum()
+                }
+                Value::Map(fields) => fields.iter().map(field_bytes).sum(),
+            }
+    }
+}
+
+fn name_bytes(name: &Bytes) -> usize {
+    size_of::<Bytes>() + name.len()
 }
 
 /// What a key or field is. An OR-set or map without elements does not exist.
@@ -391,6 +432,10 @@ pub enum Error {
         "this member is still copying its data from other replicas; retry, or use another region"
     )]
     Loading,
+    /// The response would have this size, which exceeds [`Request::reply_room`]. The listener
+    /// reserves that much, and repeats the request.
+    #[error("the reply of {0} bytes does not fit the memory that is reserved for it; retry")]
+    NeedsReplyRoom(usize),
     /// Too few replicas acknowledged in time. The write may still take effect.
     #[error("{0}")]
     Timeout(String),
@@ -409,6 +454,7 @@ impl Error {
             // The client chose to wait for another region. A lost region is a problem of its own.
             Self::SessionTimeout => RefusalCause::Invalid,
             Self::Unavailable(_) | Self::Loading | Self::Timeout(_) => RefusalCause::Unavailable,
+            Self::NeedsReplyRoom(_) => RefusalCause::Overloaded,
         }
     }
 }

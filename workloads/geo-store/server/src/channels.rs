@@ -121,7 +121,7 @@ impl Channels {
     }
 
     /// Unread messages may take half of the memory for replies. While that is full, they get an
-    /// eighth, because no request runs until there is room.
+    /// eighth, so that small replies have room.
     fn is_over_limit(&self) -> bool {
         let part = if self.memory.has_room(Use::Reply) {
             2
@@ -176,14 +176,27 @@ impl Mailbox {
         }
     }
 
-    pub fn pop(&self) -> Result<Option<Delivery>, Overflow> {
+    /// The size of the next message as a reply, or 0 if there is none.
+    pub fn next_bytes(&self) -> usize {
+        lock(&self.queue).deliveries.front().map_or(0, reply_bytes)
+    }
+
+    /// The next message, unless its reply would exceed `max_bytes`.
+    pub fn pop(&self, max_bytes: usize) -> Result<Option<Delivery>, Overflow> {
         let mut queue = lock(&self.queue);
         if queue.has_overflowed {
             return Err(Overflow);
         }
-        let delivery = queue.deliveries.pop_front();
+        let fits = |it: &mut Delivery| reply_bytes(it) <= max_bytes;
+        let delivery = queue.deliveries.pop_front_if(fits);
         Ok(delivery.inspect(|it| queue.bytes -= it.0.memory.bytes()))
     }
+}
+
+fn reply_bytes((message, pattern): &Delivery) -> usize {
+    const FRAMING_BYTES: usize = 64;
+    let Publication { channel, payload } = &message.publication;
+    FRAMING_BYTES + pattern.as_ref().map_or(0, Bytes::len) + channel.len() + payload.len()
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -230,11 +243,17 @@ mod tests {
         for _ in 0..50 {
             (0..40).for_each(|it| publish(&channels, &it.to_string()));
             publish(&channels, "read");
-            assert!(matches!(reading.pop(), Ok(Some(_))));
+            assert!(matches!(reading.pop(usize::MAX), Ok(Some(_))));
             let unread = channels.memory.used(Use::Reply);
             assert!(unread <= MAX_UNREAD_BYTES, "{unread}");
         }
-        assert_eq!(stalled.iter().filter(|it| it.pop().is_ok()).count(), 1);
+        assert_eq!(
+            stalled
+                .iter()
+                .filter(|it| it.pop(usize::MAX).is_ok())
+                .count(),
+            1
+        );
     }
 
     #[test]
@@ -246,7 +265,7 @@ mod tests {
             publish(&channels, "c");
             assert!(channels.memory.has_room(Use::Reply));
         }
-        assert!(stalled.pop().is_err());
+        assert!(stalled.pop(usize::MAX).is_err());
     }
 
     #[test]
@@ -254,7 +273,11 @@ mod tests {
         let channels = channels();
         let mailboxes: Vec<_> = (0..1000).map(|it| subscribe(&channels, "c", it)).collect();
         publish(&channels, "c");
-        assert!(mailboxes.iter().all(|it| matches!(it.pop(), Ok(Some(_)))));
+        assert!(
+            mailboxes
+                .iter()
+                .all(|it| matches!(it.pop(usize::MAX), Ok(Some(_))))
+        );
         assert_eq!(channels.unread_bytes.load(Relaxed), 0);
     }
 }

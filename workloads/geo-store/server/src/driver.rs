@@ -13,11 +13,9 @@ use quorate_geo_store_core::api::{Command, Request};
 use quorate_geo_store_core::node::{Effect, Input, Node, Now, TICK_INTERVAL};
 use quorate_geo_store_core::write_back::WriteBackStore;
 use quorate_rocks::{BlockCache, CachedStore};
-use quorate_server_base::client_memory::{self, Exhausted, Use};
 use quorate_server_base::fault_hooks::unix_time;
 use quorate_server_base::health::Heartbeat;
 use quorate_server_base::metrics::resident_bytes;
-use quorate_server_base::refusals::{self, Cause};
 use quorate_store::StateError;
 use quorate_store::StateStore as _;
 use tokio_util::sync::CancellationToken;
@@ -25,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 use crate::inbox::{Event, Receivers, Submission};
 use crate::memory::MemorySizes;
 use crate::node_metrics::NodeMetrics;
-use crate::pending::{Pending, reply_bytes, reply_room};
+use crate::pending::Pending;
 use crate::shared::{Shared, Snapshot};
 use crate::spans::Spans;
 use crate::transport::Transport;
@@ -99,12 +97,10 @@ impl Driver {
                 () = &mut stop => return Ok(()),
                 Some(first) = self.receivers.events.recv() => event = Some(first),
                 () = self.receivers.submitted.notified() => {}
-                () = client_memory::global().room(Use::Reply), if has_requests => {}
+                () = std::future::ready(()), if has_requests => {}
                 () = &mut timer => {}
             }
             let is_tick = Instant::now() >= next_tick;
-            self.node
-                .set_reply_room(reply_room(client_memory::global()));
             // Messages that have waited come before the tick, which would otherwise take a slow round for silent peers.
             self.step_events(event)?;
             if is_tick {
@@ -147,14 +143,7 @@ impl Driver {
 
     fn step_submissions(&mut self) -> Result<(), StateError> {
         let mut share = Share::new();
-        // A short request can have a large reply, so requests wait while unsent replies fill their budget.
-        let memory = client_memory::global();
-        if !memory.has_room(Use::Reply) && self.has_submissions() {
-            refusals::hold(Cause::Overloaded, Exhausted(Use::Reply));
-        }
-        let (mut round_reply_bytes, mut counted_effects) = (0, 0);
         while share.has_room()
-            && memory.used(Use::Reply) + round_reply_bytes < memory.limit(Use::Reply)
             && let Some(submission) = self.next_submission()?
         {
             let Submission {
@@ -164,10 +153,7 @@ impl Driver {
                 permit,
             } = submission;
             share.add(requests.len(), permit.num_permits());
-            let is_read_only = !requests.iter().any(|it| it.is_write());
-            let first = self
-                .pending
-                .insert(requests.len(), is_read_only, reply, permit);
+            let first = self.pending.insert(requests.len(), reply, permit);
             let now = self.clock.now();
             for (id, request) in (first..).zip(requests) {
                 if let Some(parent) = trace {
@@ -175,12 +161,6 @@ impl Driver {
                 }
                 self.node.step(Input::Request(id, request), now)?;
             }
-            for effect in &self.node.effects()[counted_effects..] {
-                if let Effect::Respond(_, result) = effect {
-                    round_reply_bytes += reply_bytes(result);
-                }
-            }
-            counted_effects = self.node.effects().len();
         }
         Ok(())
     }

@@ -13,11 +13,14 @@ use crate::channels::Channels;
 use crate::inbox::Inbox;
 pub use crate::metrics::Protocol;
 use crate::metrics::RequestMetrics;
+use crate::reply_memory::ReplyMemory;
 use crate::shared::Shared;
 pub use crate::watches::Watch;
 
 /// The memory that a request takes besides its names and values.
 const REQUEST_OVERHEAD_BYTES: usize = 512;
+/// Every request has this much room, which any reply without stored data fits.
+const MIN_REPLY_ROOM: usize = 512;
 
 /// A cheap, cloneable handle to the member's replication state machine.
 #[derive(Clone)]
@@ -50,28 +53,76 @@ impl Handle {
         }))
     }
 
-    /// Runs one request.
-    pub async fn call(&self, protocol: Protocol, request: Request) -> Result<Response, Error> {
-        let result = self.submit(protocol, vec![request]).await.pop();
+    /// Runs one request. `memory` then covers its response.
+    pub async fn call(
+        &self,
+        protocol: Protocol,
+        request: Request,
+        memory: &mut ReplyMemory,
+    ) -> Result<Response, Error> {
+        let result = self.attempt(protocol, request.clone(), memory.room()).await;
+        self.finish(protocol, || request.clone(), result, memory)
+            .await
+    }
+
+    /// Runs one request once. It may fail with [`Error::NeedsReplyRoom`].
+    pub async fn attempt(
+        &self,
+        protocol: Protocol,
+        request: Request,
+        reply_room: usize,
+    ) -> Result<Response, Error> {
+        let result = self.submit(protocol, vec![request], reply_room).await.pop();
         result.unwrap_or_else(|| Err(stopped()))
     }
 
-    /// Starts the requests in order, and returns one result for each. Dropping the future does not cancel requests that are
-    /// already queued.
+    /// Repeats a request with more memory for as long as its result is [`Error::NeedsReplyRoom`].
+    pub async fn finish(
+        &self,
+        protocol: Protocol,
+        request: impl Fn() -> Request,
+        mut result: Result<Response, Error>,
+        memory: &mut ReplyMemory,
+    ) -> Result<Response, Error> {
+        while let Err(Error::NeedsReplyRoom(bytes)) = result {
+            let started = Instant::now();
+            if let Err(exhausted) = memory.reserve(bytes).await {
+                let result = Err(Error::Unavailable(exhausted.to_string()));
+                let (counts, elapsed) = (command_counts(&request()), started.elapsed());
+                self.0.metrics.record(protocol, counts, &result, elapsed);
+                return result;
+            }
+            result = self.attempt(protocol, request(), memory.room()).await;
+        }
+        result
+    }
+
+    /// Starts the requests in order, and returns one result for each. Their commands share
+    /// `reply_room` equally. Dropping the future does not cancel requests that are already queued.
     pub fn submit(
         &self,
         protocol: Protocol,
-        requests: Vec<Request>,
+        mut requests: Vec<Request>,
+        reply_room: usize,
     ) -> impl Future<Output = Vec<Result<Response, Error>>> + Send + use<> {
         let inner = Arc::clone(&self.0);
         async move {
             let started = Instant::now();
             let counts: Vec<_> = requests.iter().map(command_counts).collect();
+            let commands = |[reads, writes]: [u32; 2]| (reads + writes).max(1) as usize;
+            let total: usize = counts.iter().copied().map(commands).sum();
+            for (request, counts) in requests.iter_mut().zip(&counts) {
+                let share = reply_room * commands(*counts) / total;
+                request.reply_room = Some(share.max(MIN_REPLY_ROOM));
+            }
             let results = inner.run(requests).await;
             let results = results.unwrap_or_else(|error| vec![Err(error); counts.len()]);
             let elapsed = started.elapsed();
             for (counts, result) in counts.into_iter().zip(&results) {
-                inner.metrics.record(protocol, counts, result, elapsed);
+                // Such a request counts when it is repeated.
+                if !matches!(result, Err(Error::NeedsReplyRoom(_))) {
+                    inner.metrics.record(protocol, counts, result, elapsed);
+                }
             }
             results
         }
@@ -123,8 +174,13 @@ impl Inner {
         let overloaded = |_| Error::Unavailable("the member is overloaded; retry later".into());
         let results = results.map_err(overloaded)?;
         self.inbox.wake_driver().await;
-        Ok(results.await.map_err(|_| stopped())?.results)
+        results.await.map_err(|_| stopped())
     }
+}
+
+/// The memory of a result's values and Redis replies.
+pub fn result_bytes(result: &Result<Response, Error>) -> usize {
+    result.as_ref().map_or(0, Response::bytes)
 }
 
 fn stopped() -> Error {

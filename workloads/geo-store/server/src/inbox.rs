@@ -7,7 +7,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use quorate_geo_store_core::api::{Error, Request, Response};
 use quorate_geo_store_core::node::Input;
-use quorate_server_base::client_memory::Reservation;
 use quorate_server_base::trace::{self, TraceContext};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
@@ -19,11 +18,7 @@ const EVENT_BUDGET_BYTES: usize = 8 << 20;
 const EVENT_OVERHEAD_BYTES: usize = 256;
 
 /// The results of a [`Submission`], in the order of its requests.
-pub struct Results {
-    pub results: Vec<Result<Response, Error>>,
-    /// Counts the replies until their connection has taken them.
-    pub _charge: Reservation,
-}
+pub type Results = Vec<Result<Response, Error>>;
 
 /// Requests that one client sent together.
 pub struct Submission {

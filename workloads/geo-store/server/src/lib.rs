@@ -21,6 +21,7 @@ mod metrics;
 mod node_metrics;
 mod pending;
 mod repair;
+mod reply_memory;
 mod resp;
 mod runtime;
 mod sampled_store;

@@ -12,7 +12,6 @@ use quorate_geo_store_core::token::Tokens;
 use quorate_geo_store_core::write_back::WriteBackStore;
 use quorate_member_runtime::peer::PeerConfig;
 use quorate_member_runtime::volume::{FreeSpace, Volume};
-use quorate_server_base::client_memory;
 use quorate_server_base::health::Heartbeat;
 use quorate_server_base::metrics::Registry;
 use quorate_server_base::required_task::required;
@@ -122,7 +121,7 @@ impl Runtime {
             clock,
             receivers,
             prefetched: VecDeque::new(),
-            pending: Pending::new(client_memory::global().clone()),
+            pending: Pending::default(),
             spans: Default::default(),
             transport: Transport::new(peers, inbox.clone(), &registry)?,
             snapshot: Snapshot {

@@ -32,8 +32,10 @@ async fn add(member: &TestMember, by: i64) -> Result<i128, Error> {
         write: WriteLevel::Quorum,
         read: ReadLevel::One,
         session: None,
+        reply_room: None,
     };
-    match member.handle.call(Protocol::Http, request).await?.outcomes[..] {
+    let response = member.handle.attempt(Protocol::Http, request, 0).await?;
+    match response.outcomes[..] {
         [Outcome::Counter(value)] => Ok(value),
         ref other => panic!("{other:?}"),
     }
@@ -70,8 +72,13 @@ async fn add_in_large_batch(member: &TestMember) {
         write: WriteLevel::Quorum,
         read: ReadLevel::One,
         session: None,
+        reply_room: None,
     };
-    member.handle.call(Protocol::Http, request).await.unwrap();
+    member
+        .handle
+        .attempt(Protocol::Http, request, 0)
+        .await
+        .unwrap();
 }
 
 #[tokio::test]

@@ -1,7 +1,5 @@
 """GeoStore's listeners."""
 
-import os
-
 from kinds.pub_sub import subscribers
 from loads import Largest, Listener, SlowReaders, Uploads
 from protocols.grpc import Grpc
@@ -26,16 +24,10 @@ def set_register(key: str, size: int) -> bytes:
 def listeners(is_full: bool) -> list[Listener]:
     value = blob(MB)
     transaction = Resp(["MULTI"], *(["SET", f"{{tag}}{it}", value] for it in range(8)), ["EXEC"])
-    # Each runtime thread can have one reply that it has yet to count.
-    overdraft = (os.cpu_count() or 1) * MB
-    if is_full:
-        # Reads that wait for other members may overdraw the 38.4 MiB for replies by half.
-        overdraft += 20 * MIB
     resp = [
-        SlowReaders("gets", MB, Resp(["GET", "large"]), overdraft=overdraft),
+        SlowReaders("gets", MB, Resp(["GET", "large"])),
         subscribers(is_full),
-        # The request that is admitted beyond the limit has a buffer of 2 MiB.
-        Uploads("sets", MB, Resp(["SET", "upload", value]), overdraft=2 * MIB - MB),
+        Uploads("sets", MB, Resp(["SET", "upload", value])),
         Largest("a transaction of 8 MiB", 8 * MIB, lambda: [transaction, Resp(["MGET", *(f"{{tag}}{it}" for it in range(8))])], 8 * MB),
     ]
     puts = [{"op": "put", "key": f"batch-{it}", "value": text(MB)} for it in range(4)]

@@ -1,9 +1,8 @@
 //! The read loop of one Redis connection, within the member's memory for clients.
 //!
-//! A reply's size is known only after its command has run, so it is charged without waiting. A kind
-//! whose replies can be large runs no command while they have no room. That also stops small
-//! commands, so it is the last resort: a connection whose previous reply was large first reserves as
-//! much again. Slow readers of large replies thus wait only for each other.
+//! A kind whose replies can be much larger than its requests reserves them before it keeps them.
+//! Other replies are charged without waiting, and a connection whose previous reply was large first
+//! reserves as much again. Slow readers of large replies thus wait only for each other.
 
 use std::io;
 use std::time::Duration;
@@ -95,8 +94,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<S, H> {
                 }
                 let consumed = self.handler.process(&mut parser, &input[at..], &mut output);
                 let consumed = consumed.await;
-                self.send(&output, reserved).await?;
-                last_reply_bytes = output.len();
+                let own = self.handler.take_reply_memory();
+                last_reply_bytes = if own.is_some() { 0 } else { output.len() };
+                self.send(&output, own.or(reserved)).await?;
                 output.clear();
                 // The next commands may wait for the budget, and a large buffer would be outside it.
                 output.shrink_to(buffer_bytes);
@@ -124,7 +124,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<S, H> {
         let queued = self.handler.queued_bytes();
         let is_free = !is_large && queued <= buffer_bytes;
         let bytes = if is_free { 0 } else { capacity + queued };
-        self.request.resize(bytes).await;
+        // The connection's own buffers cover the next read.
+        self.request.resize(bytes, input.len() + queued).await;
+        let capacity = if self.request.bytes() < bytes {
+            needed
+        } else {
+            capacity
+        };
+        input.shrink_to(capacity);
         input.reserve_exact(capacity - input.len());
     }
 
@@ -142,12 +149,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<S, H> {
 
     async fn send(&mut self, mut output: &[u8], reserved: Option<Reservation>) -> io::Result<()> {
         let is_large = output.len() > self.buffer.bytes();
-        let charge = reserved.or_else(|| is_large.then(|| self.memory.charge(Use::Reply, 0)));
-        let _charge = charge.map(|mut charge| {
-            charge.shrink_to(output.len());
-            charge.grow(output.len() - charge.bytes());
-            charge
-        });
+        let _charge = match reserved {
+            Some(mut reserved) => {
+                reserved.shrink_to(output.len());
+                let covered = reserved.bytes() + self.buffer.bytes();
+                if output.len() > covered {
+                    reserved.grow(output.len() - covered);
+                }
+                Some(reserved)
+            }
+            None => is_large.then(|| self.memory.charge(Use::Reply, output.len())),
+        };
         loop {
             let step = async {
                 if output.is_empty() {

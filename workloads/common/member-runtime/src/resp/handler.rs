@@ -1,6 +1,7 @@
 //! What a kind implements to serve the Redis protocol.
 
 use quorate_resp::Parser;
+use quorate_server_base::client_memory::Reservation;
 
 /// The commands of one connection.
 pub trait Handler: Send + 'static {
@@ -12,6 +13,11 @@ pub trait Handler: Send + 'static {
         input: &[u8],
         output: &mut Vec<u8>,
     ) -> impl Future<Output = usize> + Send;
+
+    /// The memory of the replies that [`Self::process`] has appended, if the kind reserves it.
+    fn take_reply_memory(&mut self) -> Option<Reservation> {
+        None
+    }
 
     /// Whether the connection closes after the pending replies.
     fn is_closing(&self) -> bool;

@@ -2,7 +2,7 @@
 //!
 //! RESP does not announce a request's length, so a connection reserves more as it arrives. All of
 //! the budget could then be held by connections that each wait for more. To prevent that deadlock,
-//! one connection of a listener at a time may exceed the budget, by at most the limits on a request.
+//! one connection of a listener at a time may exceed the budget, by at most the size of its request.
 
 use std::sync::Arc;
 
@@ -38,8 +38,9 @@ impl RequestMemory {
         self.reserved.bytes()
     }
 
-    /// Grows or shrinks the reservation. Only growth can wait. Cancel-safe.
-    pub async fn resize(&mut self, bytes: usize) {
+    /// Grows or shrinks the reservation. Only growth can wait. Beyond the budget, it grows only to
+    /// `min_bytes`. Cancel-safe.
+    pub async fn resize(&mut self, bytes: usize, min_bytes: usize) {
         let held = self.reserved.bytes();
         if bytes < held {
             self.reserved.shrink_to(bytes);
@@ -48,7 +49,8 @@ impl RequestMemory {
             if self.excess.is_none() {
                 Box::pin(self.wait(bytes)).await;
             }
-            self.reserved.grow(bytes - self.reserved.bytes());
+            let more = min_bytes.saturating_sub(self.reserved.bytes());
+            self.reserved.grow(more);
         }
     }
 

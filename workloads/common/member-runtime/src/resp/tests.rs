@@ -106,7 +106,8 @@ async fn only_the_stalled_request_beyond_the_budget_is_closed() {
     let mut beyond = listener.connect();
     beyond.write_all(start).await.unwrap();
 
-    assert!(listener.memory.used(Use::Request) > MAX_BYTES);
+    let excess = listener.memory.used(Use::Request) - MAX_BYTES;
+    assert!(excess > 0 && excess <= request.len(), "{excess}");
     let mut small = listener.connect();
     small.write_all(b"PING\r\n").await.unwrap();
     assert_eq!(small.read_u8().await.unwrap(), b'+');

@@ -3,7 +3,7 @@
 use quorate_replication::{Quorum, majority};
 use quorate_store::{Read, StateError};
 
-use super::partition::{PartitionState, Recovery};
+use super::partition::{Recovery, is_stable};
 use super::peer::Peer;
 use super::pending::{Accepted, Origin, QuorumWrite};
 use super::state::{Node, reported};
@@ -158,19 +158,13 @@ impl<S: Read> Node<S> {
             last_id,
             ..
         } = accepted;
-        let is_stable = |of: Partition, dot: Dot| is_stable(&self.partitions, of, dot);
         let mut session = request.session.take();
         let has_token = session.as_ref().is_some_and(|it| !it.is_empty());
         let unstable = session.clone().map(|mut session| {
-            session.retain(|of, dot| !is_stable(of, dot));
+            session.retain(|of, dot| !is_stable(&self.partitions, of, dot));
             session
         });
-        let executed = match self.replica.execute(
-            &request.command,
-            unstable.as_ref(),
-            &is_stable,
-            self.now.unix_ms,
-        ) {
+        let executed = match self.execute_within_room(origin, &request, unstable.as_ref()) {
             Ok(executed) => executed,
             Err(ReplicaError::Store(error)) => return Err(error),
             Err(ReplicaError::Request(error)) => {
@@ -189,7 +183,7 @@ impl<S: Read> Node<S> {
                 let sources = self.replica.sources_of(&request.command);
                 sources.iter().for_each(|source| session.add(source, MOVE));
             }
-            retain_some(session, |of, dot| !is_stable(of, dot));
+            retain_some(session, |of, dot| !is_stable(&self.partitions, of, dot));
         }
         // Updates arrive out of order, so a read can find one without those that it depends on.
         // A read without a token must stay available in a partition, and a write cannot run again.
@@ -243,6 +237,9 @@ impl<S: Read> Node<S> {
         response: Response,
     ) {
         let partition = partitions.iter().next().expect("a request has a partition");
+        if matches!(origin, Origin::Member { .. }) {
+            self.pending.relayed_bytes += response.bytes();
+        }
         let mut hints = self.replicate(partition, deltas);
         if let Some(regions) = self.write_regions(request) {
             return self.start_region_write(origin, response, partitions, regions, request.write);
@@ -275,13 +272,6 @@ impl<S: Read> Node<S> {
             });
         }
     }
-}
-
-/// Whether no session has to wait for the update: every replica has it, or none will.
-pub(super) fn is_stable(partitions: &[PartitionState], partition: Partition, dot: Dot) -> bool {
-    partitions.get(usize::from(partition)).is_none_or(|state| {
-        state.stable.covers(dot) || state.is_lost(dot) || state.is_migrated && dot == MOVE
-    })
 }
 
 /// Filters a session without emptying it, because an empty session is a new one, which need not wait for a recovering replica.

@@ -9,12 +9,12 @@ use quorate_store::{Read, StateError};
 
 use super::barrier::Scope;
 use super::busy::TIMEOUT_FACTOR;
-use super::coordinator::is_stable;
 use super::message::Message;
+use super::partition::is_stable;
 use super::peer::Peer;
 use super::pending::{Accepted, Origin};
 use super::state::Node;
-use crate::api::{Command, Error, ReadLevel};
+use crate::api::{Command, ReadLevel};
 use crate::causal::Partition;
 use crate::partition_set::PartitionSet;
 use crate::pipeline::Publication;
@@ -24,19 +24,11 @@ use crate::redis::{self, LocalKeyspace, SLOW_STEP};
 const MAX_HOPS: u32 = 2;
 /// The most report rounds for which a returning replica waits for the others to notice it.
 const TAKEOVER_ROUNDS: u64 = 5;
-/// Replies of at most this size are never refused for lack of memory.
-const SMALL_REPLY_BYTES: usize = 64 << 10;
 
 impl<S: Read> Node<S> {
     /// Shares the cursors and the script clock with the Redis listener.
     pub fn set_redis_state(&mut self, shared: Arc<redis::Shared>) {
         self.redis = shared;
-    }
-
-    /// Limits the Redis replies until the next call. All reads that wait for one barrier run in the
-    /// same round, so the shell cannot hold them back. Once the room is used, large ones are refused.
-    pub fn set_reply_room(&mut self, bytes: usize) {
-        self.pending.reply_room = Some(bytes);
     }
 
     pub(super) fn is_yielding(&self) -> bool {
@@ -168,6 +160,7 @@ impl<S: Read> Node<S> {
         }
         let (awaited, scope) = (self.awaited_sources(&accepted), self.scope_of(&accepted));
         let refuses_conditional_writes = self.refuses_conditional_writes();
+        let room = self.reply_room(accepted.origin, request);
         let mut keyspace = LocalKeyspace {
             replica: &mut self.replica,
             is_stable: &|of, dot| is_stable(&self.partitions, of, dot),
@@ -182,7 +175,19 @@ impl<S: Read> Node<S> {
             published: Vec::new(),
         };
         let started = (self.redis.stopwatch)();
-        let mut replies = redis::execute(&mut keyspace, pipeline, &self.redis, self.now.unix_ms)?;
+        let executed =
+            redis::execute(&mut keyspace, pipeline, &self.redis, self.now.unix_ms, room)?;
+        let mut replies = match executed {
+            Ok(replies) => replies,
+            Err(error) => {
+                assert!(
+                    keyspace.deltas.is_empty(),
+                    "a command without room is undone"
+                );
+                self.respond(accepted.origin, Err(error));
+                return Ok(());
+            }
+        };
         let elapsed = (self.redis.stopwatch)() - started;
         if keyspace.must_wait && replies.count == 0 {
             assert!(keyspace.deltas.is_empty(), "a command that waits is undone");
@@ -200,15 +205,6 @@ impl<S: Read> Node<S> {
             self.pending.awaiting_index.insert(pipeline.key_hash);
             self.await_index(accepted);
             return Ok(());
-        }
-        if let Some(room) = &mut self.pending.reply_room {
-            let has_no_effect = pipeline.writes == 0 && deltas.is_empty() && published.is_empty();
-            if *room == 0 && has_no_effect && replies.output.len() > SMALL_REPLY_BYTES {
-                let reason = "the memory for replies is full; look for clients that read slowly, or raise the memory request";
-                self.respond(accepted.origin, Err(Error::Unavailable(reason.into())));
-                return Ok(());
-            }
-            *room = room.saturating_sub(replies.output.len());
         }
         replies.is_temporary = replies.is_remote
             && (allowed != scope

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `routing`, `coordinator`, `key_order` | client requests: forwarding, sessions and consistency levels |
 //! | `first_replica`, `busy`, `barrier`, `regions` | Redis commands, and levels that span regions |
+//! | `reply_room` | keeps responses within the memory that is reserved for them |
 //! | `deltas` | delta replication and hinted handoff |
 //! | `migration` | the move of an older store's keys to the partitions of their hash tags |
 //! | `read_repair` | quorum reads |
@@ -46,6 +47,7 @@ mod progress;
 mod read_repair;
 mod regions;
 mod repair_source;
+mod reply_room;
 mod reports;
 mod routing;
 mod single_winner;
@@ -201,6 +203,7 @@ impl<S: Read> Node<S> {
             self.save_state();
         }
         self.migration.moved_bytes = 0;
+        self.pending.relayed_bytes = 0;
         self.counters.gossip_errors = self.detector.errors();
         self.send_deltas();
         self.send_barriers();
@@ -219,11 +222,6 @@ impl<S: Read> Node<S> {
             changed_keys: self.replica.take_changed(),
             published: std::mem::take(&mut self.published),
         })
-    }
-
-    /// The effects that the next [`Self::ready`] will return, so far.
-    pub fn effects(&self) -> &[Effect] {
-        &self.effects
     }
 
     fn tick(&mut self) -> Result<(), StateError> {

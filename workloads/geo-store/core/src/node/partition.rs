@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::history::History;
 use super::io::{FullTransfer, MemberId};
 use super::message::Message;
-use crate::causal::{Actor, Dot, VersionVector};
+use crate::causal::{Actor, Dot, Partition, VersionVector};
 
 #[derive(Debug, Default)]
 pub(super) struct PartitionState {
@@ -108,4 +108,11 @@ pub(super) struct Exchange {
     pub id: u64,
     pub sent_at: Duration,
     pub attempts: u32,
+}
+
+/// Whether no session has to wait for the update: every replica has it, or none will.
+pub(super) fn is_stable(partitions: &[PartitionState], partition: Partition, dot: Dot) -> bool {
+    partitions.get(usize::from(partition)).is_none_or(|state| {
+        state.stable.covers(dot) || state.is_lost(dot) || state.is_migrated && dot == MOVE
+    })
 }

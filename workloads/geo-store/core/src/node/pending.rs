@@ -88,8 +88,8 @@ pub(super) struct Pending {
     pub awaiting_index: BTreeSet<Option<u64>>,
     /// Whether something has happened that may unblock a parked request.
     pub may_progress: bool,
-    /// The bytes that Redis replies may still take in this round, if the shell limits them.
-    pub reply_room: Option<usize>,
+    /// The size of the responses that this round has made for other members.
+    pub relayed_bytes: usize,
     /// Requests passed to another member, with its ordinal, by message ID.
     pub forwarded: BTreeMap<u64, (u32, Accepted)>,
     pub reads: BTreeMap<u64, QuorumRead>,

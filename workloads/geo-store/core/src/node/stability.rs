@@ -8,9 +8,8 @@ use bytes::Bytes;
 use prost::Message as _;
 use quorate_store::{Read, StateError};
 
-use super::coordinator::is_stable;
 use super::message::Dots;
-use super::partition::NextFrontier;
+use super::partition::{NextFrontier, is_stable};
 use super::peer::Peer;
 use super::state::{Node, reported};
 use crate::causal::{Actor, Partition, VersionVector};

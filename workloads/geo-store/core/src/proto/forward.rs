@@ -12,7 +12,7 @@ use crate::token::Tokens;
 
 const TOKENS: &Tokens = &Tokens::UNSIGNED;
 
-/// Exactly one field is set.
+/// Exactly one of the first three fields is set.
 #[derive(Message)]
 struct ForwardedRequest {
     #[prost(message, optional, tag = "1")]
@@ -21,6 +21,9 @@ struct ForwardedRequest {
     scan: Option<v1::ScanRequest>,
     #[prost(message, optional, tag = "3")]
     redis: Option<RedisRequest>,
+    /// A member of 0.6.0 neither sends nor obeys it.
+    #[prost(uint64, optional, tag = "4")]
+    reply_room: Option<u64>,
 }
 
 #[derive(Message)]
@@ -42,6 +45,9 @@ struct ForwardedResult {
     error: Option<v1::Error>,
     #[prost(message, optional, tag = "3")]
     redis: Option<Replies>,
+    /// See [`Error::NeedsReplyRoom`].
+    #[prost(uint64, optional, tag = "4")]
+    needed_reply_room: Option<u64>,
 }
 
 /// Encodes a request for another member. A scan has no write level.
@@ -49,7 +55,10 @@ struct ForwardedResult {
 pub fn encode_request(source: &Request) -> Bytes {
     let read = request::encode_read_level(source.read);
     let session = encode_session(TOKENS, source.session.as_ref());
-    let mut message = ForwardedRequest::default();
+    let mut message = ForwardedRequest {
+        reply_room: source.reply_room.map(|it| it as u64),
+        ..Default::default()
+    };
     match &source.command {
         Command::Key { key, steps } => {
             let operations = steps
@@ -89,17 +98,24 @@ pub fn encode_request(source: &Request) -> Bytes {
 
 /// Decodes another member's request.
 pub fn decode_request(bytes: Bytes) -> Result<Request, Error> {
-    match ForwardedRequest::decode(bytes).map(|it| (it.execute, it.scan, it.redis)) {
-        Ok((Some(execute), None, None)) => request::execute(TOKENS, execute),
-        Ok((None, None, Some(redis))) => Ok(Request {
+    let malformed = || invalid("the forwarded request cannot be decoded");
+    let message = ForwardedRequest::decode(bytes).map_err(|_| malformed())?;
+    let request = match (message.execute, message.scan, message.redis) {
+        (Some(execute), None, None) => request::execute(TOKENS, execute)?,
+        (None, None, Some(redis)) => Request {
             command: Command::Redis(Box::new(redis.pipeline)),
             write: request::write_level(redis.write)?,
             read: request::read_level(redis.read)?,
             session: None,
-        }),
-        Ok((None, Some(scan), None)) => request::scan(TOKENS, scan),
-        _ => Err(invalid("the forwarded request cannot be decoded")),
-    }
+            reply_room: None,
+        },
+        (None, Some(scan), None) => request::scan(TOKENS, scan)?,
+        _ => return Err(malformed()),
+    };
+    Ok(Request {
+        reply_room: message.reply_room.map(|it| it as usize),
+        ..request
+    })
 }
 
 /// Encodes the result of another member's request.
@@ -108,6 +124,13 @@ pub fn encode_result(result: &Result<Response, Error>) -> Bytes {
     if let Ok([Outcome::Redis(replies)]) = result.as_ref().map(|it| &it.outcomes[..]) {
         let message = ForwardedResult {
             redis: Some(replies.clone()),
+            ..Default::default()
+        };
+        return message.encode_to_vec().into();
+    }
+    if let Err(Error::NeedsReplyRoom(bytes)) = result {
+        let message = ForwardedResult {
+            needed_reply_room: Some(*bytes as u64),
             ..Default::default()
         };
         return message.encode_to_vec().into();
@@ -126,7 +149,7 @@ pub fn encode_result(result: &Result<Response, Error>) -> Bytes {
     ForwardedResult {
         response,
         error,
-        redis: None,
+        ..Default::default()
     }
     .encode_to_vec()
     .into()
@@ -134,10 +157,12 @@ pub fn encode_result(result: &Result<Response, Error>) -> Bytes {
 
 /// Decodes the result of a forwarded request. Malformed input becomes [`Error::Timeout`], because the outcome is unknown.
 pub fn decode_result(bytes: Bytes) -> Result<Response, Error> {
-    let decoded = match ForwardedResult::decode(bytes).map(|it| (it.response, it.error, it.redis)) {
-        Ok((Some(message), None, None)) => decode_response(message).ok(),
-        Ok((None, None, Some(replies))) => Some(replies.into()),
-        Ok((None, Some(error), None)) => return Err(response::decode_error(error)),
+    let fields = |it: ForwardedResult| (it.response, it.error, it.redis, it.needed_reply_room);
+    let decoded = match ForwardedResult::decode(bytes).map(fields) {
+        Ok((Some(message), None, None, None)) => decode_response(message).ok(),
+        Ok((None, None, Some(replies), None)) => Some(replies.into()),
+        Ok((None, Some(error), None, None)) => return Err(response::decode_error(error)),
+        Ok((None, None, None, Some(needed))) => return Err(Error::NeedsReplyRoom(needed as usize)),
         _ => None,
     };
     decoded.ok_or_else(|| {

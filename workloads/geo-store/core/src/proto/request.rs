@@ -17,6 +17,7 @@ pub(super) fn execute(tokens: &Tokens, message: v1::ExecuteRequest) -> Result<Re
         write: write_level(message.write)?,
         read: read_level(message.read)?,
         session: decode_session(tokens, &message.session)?,
+        reply_room: None,
     })
 }
 
@@ -27,6 +28,7 @@ pub(super) fn scan(tokens: &Tokens, message: v1::ScanRequest) -> Result<Request,
         write: WriteLevel::default(),
         read: read_level(message.read)?,
         session: decode_session(tokens, &message.session)?,
+        reply_room: None,
     })
 }
 

@@ -102,7 +102,7 @@ pub fn error(error: &Error) -> v1::Error {
         Error::Invalid(_) => Code::Invalid,
         Error::PreconditionFailed => Code::PreconditionFailed,
         Error::SessionTimeout => Code::SessionTimeout,
-        Error::Unavailable(_) | Error::Loading => Code::Unavailable,
+        Error::Unavailable(_) | Error::Loading | Error::NeedsReplyRoom(_) => Code::Unavailable,
         Error::Timeout(_) => Code::Timeout,
     };
     v1::Error {

@@ -117,6 +117,7 @@ impl Generator {
             write,
             read,
             session: self.maybe(Self::session),
+            reply_room: self.maybe(|it| it.0.usize(..)),
         }
     }
 

@@ -6,7 +6,9 @@ use bytes::Bytes;
 use quorate_resp::{Args, Reply};
 
 use super::Shared;
-use super::failure::{Failure, NOT_AN_INTEGER, Result, UNEXPECTED, WRONG_TYPE};
+use super::failure::{
+    Failure, NOT_AN_INTEGER, Result, UNEXPECTED, WRONG_TYPE, check_reply_within, check_room,
+};
 use super::script_limits::MAX_IDLE_TIME;
 use crate::api::{Command, DataType, Description, Error, Item, Operation, Outcome, Step, Value};
 use crate::database::stored_key;
@@ -22,9 +24,18 @@ pub struct Call<'a> {
     pub now_ms: i64,
     pub shared: &'a Shared,
     pub max_reply_bytes: usize,
+    /// The memory that is reserved for the reply.
+    pub reply_room: usize,
 }
 
 impl Call<'_> {
+    /// Checks the reply that begins at `start`. The caller undoes the command if it fails.
+    pub fn check_reply(&self, start: usize) -> Result {
+        let bytes = self.reply.out.len() - start;
+        check_reply_within(bytes, self.max_reply_bytes)?;
+        check_room(bytes, self.reply_room)
+    }
+
     pub fn ok(&mut self) -> Result {
         self.reply.ok();
         Ok(())

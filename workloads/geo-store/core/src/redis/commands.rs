@@ -111,6 +111,20 @@ impl Spec {
         matches!((self.run, args.len()), (Run::Key(_), _) | (Run::Keys(_), 2))
     }
 
+    /// Whether a command with one key can return stored data, and so may have to run again with
+    /// more room for its reply.
+    pub fn may_have_large_reply(&self, args: Args<'_>) -> bool {
+        match self.name() {
+            b"getdel" | b"getex" | b"getset" => true,
+            b"spop" | b"lpop" | b"rpop" | b"zpopmin" | b"zpopmax" => true,
+            b"set" => args
+                .iter()
+                .skip(3)
+                .any(|it| it.eq_ignore_ascii_case(b"get")),
+            _ => !self.writes,
+        }
+    }
+
     pub(super) fn first_key<'a>(&self, args: Args<'a>) -> Option<&'a [u8]> {
         match self.run {
             Run::Key(_) | Run::Keys(_) => args.get(1),

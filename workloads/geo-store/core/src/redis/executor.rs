@@ -6,15 +6,17 @@ use quorate_resp::{Args, Reply, Request, Version};
 use quorate_store::StateError;
 
 use super::call::Call;
-use super::failure::{Failure, Result, check_reply_size, check_reply_within};
+use super::failure::{Failure, Result, check_reply_size, check_room};
 use super::{Pipeline, Replies, Shared};
-use crate::api::{Command, Item, MAX_RESPONSE_BYTES, Outcome, Value};
+use crate::api::{Command, Error, Item, MAX_RESPONSE_BYTES, Outcome, Value};
 use crate::pipeline::Publication;
 use crate::replica::KeyAccess;
 
 /// A pipeline stops early at this size of replies, or once its scripts have run for this long.
 const MAX_OUTPUT_BYTES: usize = 256 << 10;
 const MAX_SCRIPT_SHARE: Duration = Duration::from_millis(20);
+/// A pipeline also stops with less room than this, so that no short reply undoes its command.
+const MIN_REPLY_ROOM: usize = 64;
 
 /// A length that no command name exceeds.
 pub const MAX_NAME_BYTES: usize = 16;
@@ -92,12 +94,16 @@ pub struct ScriptTime {
 }
 
 /// Runs a pipeline. A remote key space runs only the transaction or command that needed it.
+///
+/// It stops before the first command whose reply does not fit `reply_room`, and fails with
+/// [`Error::NeedsReplyRoom`] if none has run.
 pub fn execute(
     keyspace: &mut dyn Keyspace,
     pipeline: &Pipeline,
     shared: &Shared,
     now_ms: u64,
-) -> std::result::Result<Replies, StateError> {
+    reply_room: usize,
+) -> std::result::Result<std::result::Result<Replies, Error>, StateError> {
     let mut executor = Executor {
         keyspace,
         database: pipeline.database,
@@ -109,18 +115,25 @@ pub fn execute(
     };
     let mut replies = Replies::default();
     let result = if pipeline.is_transaction {
-        let result = executor
-            .atomically(&mut |executor| executor.transaction(pipeline, &mut replies.output));
+        let result = executor.atomically(&mut |executor| {
+            executor.transaction(pipeline, &mut replies.output)?;
+            check_room(replies.output.len(), reply_room)
+        });
         reply_on_error(refusal_as_reply(result), &mut replies.output, 0)
             .map(|()| replies.count = pipeline.count())
     } else {
-        executor.pipeline(pipeline, &mut replies)
+        executor.pipeline(pipeline, &mut replies, reply_room)
     };
-    if let Err(Failure::Store(error)) = result {
-        return Err(error);
+    match result {
+        Err(Failure::Store(error)) => return Err(error),
+        Err(Failure::NeedsRoom(bytes)) if replies.count == 0 => {
+            return Ok(Err(Error::NeedsReplyRoom(bytes)));
+        }
+        Ok(()) | Err(Failure::NeedsRoom(_) | Failure::Unindexed) => {}
+        Err(_) => replies.is_remote = true,
     }
-    replies.is_remote = result.is_err_and(|it| !matches!(it, Failure::Unindexed));
-    Ok(replies)
+    replies.output.shrink_to(reply_room);
+    Ok(Ok(replies))
 }
 
 /// Replaces the partial reply of a failed command with its error, if that is one for the client.
@@ -144,7 +157,7 @@ fn refusal_as_reply(result: Result) -> Result {
 }
 
 impl Executor<'_> {
-    fn pipeline(&mut self, pipeline: &Pipeline, replies: &mut Replies) -> Result {
+    fn pipeline(&mut self, pipeline: &Pipeline, replies: &mut Replies, room: usize) -> Result {
         let mut reader = pipeline.reader();
         // Room for short values and for numbers.
         replies.output.reserve(
@@ -152,7 +165,7 @@ impl Executor<'_> {
         );
         while let Some(args) = reader.read() {
             let start = replies.output.len();
-            let result = self.reply_to(args, pipeline.version(), &mut replies.output);
+            let result = self.reply_to(args, pipeline.version(), &mut replies.output, room - start);
             reply_on_error(refusal_as_reply(result), &mut replies.output, start)?;
             replies.count += 1;
             let is_slow = self
@@ -161,6 +174,7 @@ impl Executor<'_> {
             if is_slow
                 || self.keyspace.is_full()
                 || replies.output.len() >= MAX_OUTPUT_BYTES
+                || replies.output.len() + MIN_REPLY_ROOM > room
                 || self.keyspace.mode() == Mode::Remote
             {
                 break;
@@ -186,15 +200,21 @@ impl Executor<'_> {
         Reply::new(out, pipeline.version()).array(pipeline.count() as usize);
         let mut reader = pipeline.reader();
         while let Some(args) = reader.read() {
-            self.reply_to(args, pipeline.version(), out)?;
+            self.reply_to(args, pipeline.version(), out, usize::MAX)?;
             check_reply_size(out.len())?;
         }
         Ok(())
     }
 
-    fn reply_to(&mut self, args: Args<'_>, version: Version, out: &mut Vec<u8>) -> Result {
+    fn reply_to(
+        &mut self,
+        args: Args<'_>,
+        version: Version,
+        out: &mut Vec<u8>,
+        room: usize,
+    ) -> Result {
         let start = out.len();
-        let result = Spec::of(args).and_then(|spec| self.run(&spec, args, version, out));
+        let result = Spec::of(args).and_then(|spec| self.run(&spec, args, version, out, room));
         reply_on_error(result, out, start)
     }
 
@@ -204,6 +224,7 @@ impl Executor<'_> {
         args: Args<'_>,
         version: Version,
         out: &mut Vec<u8>,
+        reply_room: usize,
     ) -> Result {
         if self.keyspace.refuses_conditional_writes() && spec.is_conditional(args) {
             return Err(Failure::MultipleWinners);
@@ -218,13 +239,14 @@ impl Executor<'_> {
             now_ms: self.now_ms,
             shared: self.shared,
             max_reply_bytes: self.max_reply_bytes,
+            reply_room,
         };
         match spec.run {
             Run::Key(run) => self.keyspace.run_on_key(run, &mut call),
             Run::Keys(run) | Run::NoKey(run) | Run::Script(run) => {
                 self.atomically(&mut |executor| {
                     run(executor, &mut call)?;
-                    check_reply_within(call.reply.out.len() - start, call.max_reply_bytes)
+                    call.check_reply(start)
                 })
             }
         }
@@ -238,6 +260,7 @@ impl Executor<'_> {
             request.args(),
             Version::Resp2,
             &mut out,
+            usize::MAX,
         )?;
         Failure::check(out)
     }

@@ -28,6 +28,9 @@ pub enum Failure {
         "OOM the removed range exceeds {0} bytes; remove less at a time, delete the key, or raise spec.resources.requests.memory"
     )]
     RemovalTooLarge(usize),
+    /// The reply has this size, for which no memory is reserved. The command has been undone.
+    #[error("TRYAGAIN {}", Error::NeedsReplyRoom(*.0))]
+    NeedsRoom(usize),
     /// The command could have several winners. It fails its whole transaction or script.
     #[error("ERR {MULTIPLE_WINNERS}")]
     MultipleWinners,
@@ -82,7 +85,7 @@ impl From<Error> for Failure {
             Error::NotAnInteger => NOT_AN_INTEGER.into(),
             Error::Overflow => "ERR increment or decrement would overflow".into(),
             // Clients retry after TRYAGAIN, which is safe only if nothing was written.
-            Error::Unavailable(_) => format!("TRYAGAIN {error}").into(),
+            Error::Unavailable(_) | Error::NeedsReplyRoom(_) => format!("TRYAGAIN {error}").into(),
             Error::Loading => format!("LOADING {error}").into(),
             Error::Timeout(_) => format!("TIMEOUT {error}").into(),
             _ => format!("ERR {error}").into(),
@@ -116,6 +119,13 @@ pub fn check_reply_size(bytes: usize) -> Result {
 pub fn check_reply_within(bytes: usize, max_bytes: usize) -> Result {
     if bytes > max_bytes {
         return Err(Failure::ReplyTooLarge(max_bytes));
+    }
+    Ok(())
+}
+
+pub fn check_room(bytes: usize, room: usize) -> Result {
+    if bytes > room {
+        return Err(Failure::NeedsRoom(bytes));
     }
     Ok(())
 }

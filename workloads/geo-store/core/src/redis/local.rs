@@ -4,7 +4,7 @@ use quorate_store::Read;
 
 use super::call::{Call, total};
 use super::executor::{KeyCommand, Keyspace, Mode, outcome_bytes};
-use super::failure::{Failure, Result, check_reply_size, check_reply_within};
+use super::failure::{Failure, Result, check_reply_size};
 use crate::api::{Command, Operation, Outcome};
 use crate::causal::{Dot, Partition};
 use crate::database::stored_key;
@@ -81,13 +81,14 @@ impl<S: Read> Keyspace for LocalKeyspace<'_, S> {
         if call.name == "get"
             && let Some(value) = self.replica.try_get(&key, hash, self.now_ms)?
         {
-            return call.optional(value.as_deref());
+            call.optional(value.as_deref())?;
+            return call.check_reply(start);
         }
         let deltas = self
             .replica
             .access(&key, hash, self.is_stable, self.now_ms, |key| {
                 run(key, call)?;
-                check_reply_within(call.reply.out.len() - start, call.max_reply_bytes)
+                call.check_reply(start)
             })?;
         self.add(deltas);
         Ok(())

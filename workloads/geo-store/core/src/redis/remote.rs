@@ -65,7 +65,8 @@ impl Replies {
 impl RemoteKeyspace<'_> {
     /// Runs the transaction, or at least the first command of the pipeline.
     pub fn execute(mut self, pipeline: &Pipeline, shared: &Shared, now_ms: u64) -> Result<Replies> {
-        Ok(execute(&mut self, pipeline, shared, now_ms)?)
+        // Nothing can be undone, so no reply is refused for its room.
+        Ok(execute(&mut self, pipeline, shared, now_ms, usize::MAX)??)
     }
 
     fn call(&self, command: Command) -> Response<Vec<Outcome>> {

@@ -160,7 +160,7 @@ impl Host for ScriptHost<'_, '_> {
             }
             Some(spec) => spec.and_then(|spec| {
                 self.has_read |= spec.reads_data();
-                self.executor.run(&spec, args, version, out)
+                self.executor.run(&spec, args, version, out, usize::MAX)
             }),
         };
         match result {

@@ -54,7 +54,10 @@ impl From<Error> for CallError {
             Error::Overflow => Code::OutOfRange,
             Error::TooLarge(_) => Code::ResourceExhausted,
             Error::Invalid(_) => Code::InvalidArgument,
-            Error::SessionTimeout | Error::Unavailable(_) | Error::Loading => Code::Unavailable,
+            Error::SessionTimeout
+            | Error::Unavailable(_)
+            | Error::Loading
+            | Error::NeedsReplyRoom(_) => Code::Unavailable,
             Error::Timeout(_) => Code::DeadlineExceeded,
         };
         Self(Status::new(code, error.to_string()), Some(error.cause()))
@@ -112,10 +115,10 @@ fn resume(service: &Service, write: WriteLevel, read: i32, token: &str) -> Resul
 fn reply(
     service: &Service,
     usage: &ConnectionUsage,
-    session: &Session,
+    session: &mut Session,
     message: &impl Message,
 ) -> Result<Response, CallError> {
-    let body = service.response_body(usage, unary::prefixed(message), session.has_written)?;
+    let body = service.response_body(usage, unary::prefixed(message), session)?;
     Ok(unary::reply_body(body))
 }
 
@@ -136,7 +139,7 @@ async fn execute(
         outcomes: response::outcomes(tokens, &command, &outcomes),
         session: session.token(),
     };
-    reply(&service, &usage, &session, &message)
+    reply(&service, &usage, &mut session, &message)
 }
 
 async fn batch(
@@ -171,12 +174,11 @@ async fn batch(
         batch.response_bytes += entry.encoded_len();
         results.push(entry);
     }
-    drop(batch);
     let message = v1::BatchResponse {
         results,
         session: session.token(),
     };
-    reply(&service, &usage, &session, &message)
+    reply(&service, &usage, &mut session, &message)
 }
 
 async fn scan(
@@ -186,12 +188,8 @@ async fn scan(
     let mut session = resume(&service, WriteLevel::default(), call.read, &call.session)?;
     let (cursor, limit) = request::scan_page(&call);
     let (keys, cursor) = session.scan(cursor, limit).await?;
-    reply(
-        &service,
-        &usage,
-        &session,
-        &response::scan(&keys, cursor, session.token()),
-    )
+    let message = response::scan(&keys, cursor, session.token());
+    reply(&service, &usage, &mut session, &message)
 }
 
 async fn watch(

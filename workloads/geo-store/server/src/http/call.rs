@@ -84,11 +84,12 @@ impl Call {
     }
 
     /// The response, with the session's token. A 404 needs that too: the session has then seen the delete.
-    pub fn respond(&self, service: &Service, json: Result<Vec<u8>, ApiError>) -> Response {
+    pub fn respond(mut self, service: &Service, json: Result<Vec<u8>, ApiError>) -> Response {
+        let usage = self.usage();
         let body = json.and_then(|mut json| {
             json.push(b'\n');
             service
-                .response_body(&self.usage(), json.into(), self.session.has_written)
+                .response_body(&usage, json.into(), &mut self.session)
                 .map_err(from_error)
         });
         let response = body.map(|body| ([(CONTENT_TYPE, "application/json")], body));

@@ -95,7 +95,6 @@ pub async fn batch(
         batch.response_bytes += result.len();
         results.push(result);
     }
-    drop(batch);
     let json = [br#"{"results":["#, &results.join(&b',')[..], b"]}"].concat();
     Ok(call.respond(&service, Ok(json)))
 }

@@ -26,7 +26,7 @@ pub fn from_error(error: Error) -> ApiError {
             "session-timeout",
             "Session timeout",
         ),
-        Error::Unavailable(_) | Error::Loading => (
+        Error::Unavailable(_) | Error::Loading | Error::NeedsReplyRoom(_) => (
             StatusCode::SERVICE_UNAVAILABLE,
             "unavailable",
             "Unavailable",

@@ -39,7 +39,7 @@ enum State {
 impl Blocked {
     /// Runs a blocking pop, and returns it if it has no reply yet.
     pub async fn start(
-        client: &Client,
+        client: &mut Client,
         args: Args<'_>,
         max_keys: usize,
         output: &mut Vec<u8>,
@@ -78,7 +78,7 @@ impl Blocked {
     }
 
     /// Returns whether the command has replied.
-    pub async fn resume(&mut self, client: &Client, output: &mut Vec<u8>) -> bool {
+    pub async fn resume(&mut self, client: &mut Client, output: &mut Vec<u8>) -> bool {
         match std::mem::replace(&mut self.state, State::Waiting) {
             State::Waiting => false,
             State::Due => attempt(client, &self.pop, output).await,
@@ -91,7 +91,7 @@ impl Blocked {
 }
 
 /// Runs the pop, and returns whether it has written an element or an error.
-async fn attempt(client: &Client, pop: &Pipeline, output: &mut Vec<u8>) -> bool {
+async fn attempt(client: &mut Client, pop: &Pipeline, output: &mut Vec<u8>) -> bool {
     let start = output.len();
     client.run(vec![pop.clone()], output).await;
     if Frame::new(&output[start..]).is_null() {
@@ -139,7 +139,7 @@ impl Probe {
                 self.pause.saturating_mul(2).max(FIRST_POLL_INTERVAL)
             };
             let requests = self.keys.iter().map(|key| exists(key)).collect();
-            let results = self.handle.submit(Protocol::Resp, requests).await;
+            let results = self.handle.submit(Protocol::Resp, requests, 0).await;
             let mut replies = results.into_iter().map(|it| Replies::of(it?.outcomes));
             if !replies.all(|it| it.is_ok_and(|it| it.output == b":0\r\n")) {
                 return;
@@ -154,5 +154,6 @@ fn exists(key: &[u8]) -> Request {
         write: WriteLevel::One,
         read: ReadLevel::One,
         session: None,
+        reply_room: None,
     }
 }

@@ -8,7 +8,7 @@ use quorate_geo_store_core::api::MAX_REQUEST_BYTES;
 use quorate_geo_store_core::redis::{Failure, Pipeline, Spec, quoted};
 use quorate_member_runtime::resp::Handler;
 use quorate_resp::{Args, Limits, Parser, Reply, Version};
-use quorate_server_base::client_memory::{self, Use};
+use quorate_server_base::client_memory::{Reservation, SMALL_BYTES};
 
 use super::blocked::Blocked;
 use super::client::{Client, Result};
@@ -26,15 +26,16 @@ const LIMITS: Limits = Limits {
     bulk: 2 * MAX_REQUEST_BYTES,
     request: 2 * MAX_REQUEST_BYTES,
 };
-/// Replies are written to the client once they exceed this size.
-const MAX_OUTPUT_BYTES: usize = 256 << 10;
+/// Replies are written to the client once they reach this size. With less, a connection may wait
+/// for the memory of its next reply.
+const MAX_OUTPUT_BYTES: usize = SMALL_BYTES;
 /// Replies are also written after this long, so that a slow pipeline does not run into the client's read timeout.
 const MAX_OUTPUT_DELAY: Duration = Duration::from_millis(100);
 /// The batch limit of a new connection, and the largest one.
 const INITIAL_BATCH_LIMIT: usize = 16;
 const MAX_BATCH_LIMIT: usize = 512;
 /// The batch limit shrinks when a batch's replies exceed this size.
-const TARGET_BATCH_BYTES: usize = MAX_OUTPUT_BYTES;
+const TARGET_BATCH_BYTES: usize = 256 << 10;
 
 /// A connection's state.
 pub struct Session {
@@ -43,11 +44,17 @@ pub struct Session {
     subscriber: Subscriber,
     blocked: Option<Blocked>,
     _counted: Counted,
-    /// The batch that is not submitted yet: one pipeline if one replica has all keys, or else one per command.
+    /// The batch that is not submitted yet: one pipeline if one replica has all keys, or else about one per command.
     queued: Vec<Pipeline>,
     /// Where each of its commands starts in the input, and where the current command does.
     queued_starts: Vec<usize>,
     command_start: usize,
+    /// The key hashes of its pipelines that may have to run again, with more memory.
+    repeatable_keys: Vec<Option<u64>>,
+    /// Whether the current command has not run, because it must follow the batch.
+    is_deferred: bool,
+    /// The average size of the last batch's replies.
+    reply_bytes: usize,
     /// The most commands in a batch. A short pipeline can read gigabytes, so it follows the size of the replies.
     batch_limit: usize,
     /// The expected size of the next pipeline.
@@ -69,6 +76,10 @@ impl Handler for Session {
         self.transaction.bytes()
     }
 
+    fn take_reply_memory(&mut self) -> Option<Reservation> {
+        Some(self.client.reply_memory.take())
+    }
+
     async fn woken(&mut self) {
         let message = self.subscriber.mailbox.changed.notified();
         let Some(blocked) = &mut self.blocked else {
@@ -83,7 +94,7 @@ impl Handler for Session {
     async fn process(&mut self, parser: &mut Parser, input: &[u8], output: &mut Vec<u8>) -> usize {
         let (mut at, started) = (0, Instant::now());
         if let Some(blocked) = &mut self.blocked
-            && Box::pin(blocked.resume(&self.client, output)).await
+            && Box::pin(blocked.resume(&mut self.client, output)).await
         {
             self.blocked = None;
         }
@@ -92,12 +103,7 @@ impl Handler for Session {
             && !self.is_blocked()
             && (at == 0 || output.len() < MAX_OUTPUT_BYTES)
         {
-            // Replies are charged only while they are being sent, so they must not wait here for the budget.
-            if at > 0
-                && !output.is_empty()
-                && (started.elapsed() > MAX_OUTPUT_DELAY
-                    || !client_memory::global().has_room(Use::Reply))
-            {
+            if at > 0 && !output.is_empty() && started.elapsed() > MAX_OUTPUT_DELAY {
                 break;
             }
             if self.client.connection.is_authenticated() {
@@ -107,7 +113,9 @@ impl Handler for Session {
                 Ok(Some(length)) => {
                     self.command_start = at;
                     self.execute(parser.args(&input[at..]), output).await;
-                    at += length;
+                    if !take(&mut self.is_deferred) {
+                        at += length;
+                    }
                     if self.must_flush {
                         at = self
                             .flush_until(output, MAX_OUTPUT_BYTES)
@@ -129,9 +137,7 @@ impl Handler for Session {
             at = rest;
         }
         if self.subscriber.count() > 0 && !self.is_closing() {
-            let reply = &mut self.client.connection.reply(output);
-            let written = self.subscriber.write_messages(reply, MAX_OUTPUT_BYTES);
-            written.unwrap_or_else(|Overflow| self.disconnect_subscriber());
+            Box::pin(self.write_messages(output)).await;
         }
         at
     }
@@ -149,6 +155,9 @@ impl Session {
             queued: Vec::new(),
             queued_starts: Vec::new(),
             command_start: 0,
+            repeatable_keys: Vec::new(),
+            is_deferred: false,
+            reply_bytes: 0,
             batch_limit: INITIAL_BATCH_LIMIT,
             size_hint: 0,
             must_flush: false,
@@ -173,6 +182,11 @@ impl Session {
         let result = match command {
             None => self.queue(args, output),
             Some((arity, _)) if !arity.contains(&args.len()) => Err(Failure::arity(&args[0])),
+            Some((_, command))
+                if !self.queued.is_empty() && !matches!(command, ListenerCommand::EvalSha(_)) =>
+            {
+                return self.defer();
+            }
             Some((_, command)) => Box::pin(self.execute_here(command, args, output)).await,
         };
         if let Err(failure) = result {
@@ -192,8 +206,14 @@ impl Session {
             Blocking, Connection, Discard, EvalSha, Exec, Local, Multi, Quit, Script, Subscribe,
             Unsubscribe, Unwatch, Watch,
         };
-        if !matches!(command, EvalSha(_)) {
-            self.flush(output).await;
+        // `ECHO` and `PING` return their argument.
+        if matches!(command, Connection | Local(_))
+            && let Some(text) = args.get(1).filter(|it| it.len() > SMALL_BYTES)
+        {
+            let memory = &mut self.client.reply_memory;
+            memory.keep(output.len());
+            let reserved = memory.reserve(text.len()).await;
+            reserved.map_err(|exhausted| format!("TRYAGAIN {exhausted}"))?;
         }
         let (client, name) = (&mut self.client, || quoted(&args[0]).to_ascii_uppercase());
         let mut reply = client.connection.reply(output);
@@ -237,6 +257,28 @@ impl Session {
         Ok(())
     }
 
+    /// Leaves the current command in the input until the batch has run.
+    fn defer(&mut self) {
+        self.client.resources.stats.commands.fetch_sub(1, Relaxed);
+        self.is_deferred = true;
+        self.must_flush = true;
+    }
+
+    async fn write_messages(&mut self, output: &mut Vec<u8>) {
+        let memory = &mut self.client.reply_memory;
+        memory.keep(output.len());
+        memory.anticipate(0);
+        let next_bytes = self.subscriber.mailbox.next_bytes();
+        if next_bytes > memory.room() && output.is_empty() {
+            // After a refusal, the message stays in the mailbox, which wakes the connection again.
+            _ = memory.reserve(next_bytes).await;
+        }
+        let max_bytes = output.len() + memory.room();
+        let reply = &mut self.client.connection.reply(output);
+        let written = self.subscriber.write_messages(reply, max_bytes);
+        written.unwrap_or_else(|Overflow| self.disconnect_subscriber());
+    }
+
     fn disconnect_subscriber(&mut self) {
         tracing::warn!("disconnected a Pub/Sub subscriber that does not keep up");
         self.client.resources.stats.overflows.fetch_add(1, Relaxed);
@@ -248,6 +290,8 @@ impl Session {
         let spec = Spec::lookup(args)?;
         if spec.name().starts_with(b"eval") {
             self.client.resources.scripts.insert(&args[1]);
+            // A script may take long, so it should not have to run twice.
+            self.client.expected_reply_bytes = self.client.handle.redis().script_limits.reply_bytes;
         }
         if self.transaction.is_open() {
             self.transaction.queue(spec, args)?;
@@ -257,20 +301,47 @@ impl Session {
         if self.queued.is_empty() {
             self.is_fully_replicated = self.client.handle.status().is_fully_replicated;
         }
-        if self.queued.is_empty() || !self.is_fully_replicated {
-            self.queued.push(Pipeline {
-                commands: Vec::with_capacity(self.size_hint),
-                ..self.client.pipeline()
-            });
+        if self.is_fully_replicated
+            && let Some(pipeline) = self.queued.last_mut()
+        {
+            pipeline.push(spec, args);
+        } else if !self.queue_alone(spec, args) {
+            self.defer();
+            return Ok(());
         }
-        let pipeline = self.queued.last_mut().expect("it was just added");
-        pipeline.push(spec, args);
+        let pipeline = self.queued.last().expect("it has the command");
         self.queued_starts.push(self.command_start);
         // A command that may need a second attempt ends the batch, so that no later one overtakes it.
         self.must_flush = self.queued_starts.len() >= self.batch_limit
             || pipeline.commands.len() >= TARGET_BATCH_BYTES
             || !self.is_fully_replicated && !spec.has_one_key(args);
         Ok(())
+    }
+
+    /// Adds a command that may need another replica than those before it. Returns false if it could
+    /// then overtake the second attempt of one with the same key.
+    pub(super) fn queue_alone(&mut self, spec: Spec, args: Args<'_>) -> bool {
+        let mut pipeline = Pipeline {
+            commands: Vec::with_capacity(self.size_hint),
+            ..self.client.pipeline()
+        };
+        pipeline.push(spec, args);
+        let key = pipeline.key_hash;
+        if !spec.has_one_key(args) && !self.repeatable_keys.is_empty() {
+            return false;
+        }
+        if self.repeatable_keys.contains(&key) {
+            let Some(last) = self.queued.last_mut().filter(|it| it.key_hash == key) else {
+                return false;
+            };
+            last.push(spec, args);
+        } else {
+            if spec.may_have_large_reply(args) {
+                self.repeatable_keys.push(key);
+            }
+            self.queued.push(pipeline);
+        }
+        true
     }
 
     /// Submits the batch, and writes its replies.
@@ -287,12 +358,16 @@ impl Session {
         self.size_hint = first.commands.len().min(4096);
         let start = output.len();
         let pipelines = take(&mut self.queued);
+        self.repeatable_keys.clear();
+        let expected = &mut self.client.expected_reply_bytes;
+        *expected = (*expected).max(2 * self.reply_bytes * self.queued_starts.len());
         let left = self.client.run_until(pipelines, output, max_bytes).await;
         let count = self.queued_starts.len() - left;
         let rest = self.queued_starts.get(count).copied();
         self.queued_starts.clear();
         let commands = &self.client.resources.stats.commands;
         commands.fetch_sub(left as u64, Relaxed);
+        self.reply_bytes = (output.len() - start) / count;
         let fitting = TARGET_BATCH_BYTES * count / (output.len() - start).max(1);
         self.batch_limit = fitting.clamp(1, self.batch_limit.max(count * 4).min(MAX_BATCH_LIMIT));
         rest

@@ -79,13 +79,16 @@ impl Subscriber {
         Ok(())
     }
 
-    /// Writes the waiting messages, until the output has `max_bytes`.
+    /// Writes the waiting messages, as far as the output stays within `max_bytes`.
     pub fn write_messages(
         &self,
         reply: &mut Reply<'_>,
         max_bytes: usize,
     ) -> std::result::Result<(), Overflow> {
-        while let Some((message, pattern)) = self.mailbox.pop()? {
+        while let Some((message, pattern)) = self
+            .mailbox
+            .pop(max_bytes.saturating_sub(reply.out.len()))?
+        {
             if let Some(pattern) = pattern {
                 reply.push(4);
                 reply.bulk(b"pmessage");
@@ -96,10 +99,9 @@ impl Subscriber {
             }
             reply.bulk(&message.publication.channel);
             reply.bulk(&message.publication.payload);
-            if reply.out.len() >= max_bytes {
-                self.mailbox.changed.notify_one();
-                break;
-            }
+        }
+        if self.mailbox.next_bytes() > 0 {
+            self.mailbox.changed.notify_one();
         }
         Ok(())
     }

@@ -210,6 +210,44 @@ async fn a_pipeline_of_large_replies_is_answered_one_at_a_time_and_runs_each_com
 }
 
 #[tokio::test]
+async fn writes_with_large_replies_run_once_and_in_order() {
+    let mut client = TestClient::connect(None).await;
+    let values = ["a", "b", "c", "d"].map(|it| it.repeat(200_000));
+    for value in &values {
+        client.send_bytes(&encode(&["RPUSH", "l", value])).await;
+    }
+    let commands = "LPOP l\r\nLLEN l\r\nMULTI\r\nINCR n\r\nLPOP l\r\nEXEC\r\nRPOP l\r\nPING";
+    let [a, b, _, d] = &values;
+    let expected =
+        format!("$200000 {a} :3 +OK +QUEUED +QUEUED *2 :1 $200000 {b} $200000 {d} +PONG");
+    assert!(client.send(commands).await == expected);
+    assert_eq!(client.send("LLEN l\r\nGET n").await, ":1 $1 1");
+}
+
+#[tokio::test]
+async fn a_command_in_a_pipeline_of_its_own_never_overtakes_a_read_of_its_key() {
+    let mut client = TestClient::connect(None).await;
+    let mut queue = |line: &str| {
+        let request = quorate_resp::Request::of(line.split(' ').map(str::as_bytes));
+        let spec = quorate_geo_store_core::redis::Spec::lookup(request.args()).unwrap();
+        client.session.queue_alone(spec, request.args())
+    };
+    for (line, is_queued) in [
+        ("incr a", true),
+        ("get b", true),
+        ("set b 1", true),
+        ("incr a", true),
+        ("set b 2", false),
+        ("del c d", false),
+        ("lpop c", true),
+        ("get a", true),
+        ("llen c", false),
+    ] {
+        assert_eq!(queue(line), is_queued, "{line}");
+    }
+}
+
+#[tokio::test]
 async fn scans_return_everything_once_and_large_replies_are_bounded() {
     let mut client = TestClient::connect(None).await;
     let names: Vec<_> = (0..1500).map(|number| format!("name{number}")).collect();

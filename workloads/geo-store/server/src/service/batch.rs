@@ -3,7 +3,6 @@
 use std::time::{Duration, Instant};
 
 use quorate_geo_store_core::api::{Command, Error, MAX_RESPONSE_BYTES, Outcome};
-use quorate_server_base::client_memory::{Reservation, SMALL_BYTES};
 
 use super::session::Session;
 
@@ -18,8 +17,6 @@ pub struct Batch<'s> {
     started: Instant,
     /// The size of the encoded results so far. The caller adds to it.
     pub response_bytes: usize,
-    /// Holds those results while later commands run.
-    memory: Reservation,
 }
 
 impl<'s> Batch<'s> {
@@ -29,7 +26,6 @@ impl<'s> Batch<'s> {
             session,
             started: Instant::now(),
             response_bytes: 0,
-            memory: Reservation::default(),
         }
     }
 
@@ -45,10 +41,7 @@ impl<'s> Batch<'s> {
                 "not run, because the earlier operations took more than {BATCH_TIMEOUT:?}; send it in another batch"
             )));
         }
-        let more = self.response_bytes - self.memory.bytes();
-        if self.response_bytes > SMALL_BYTES
-            && let Err(exhausted) = self.memory.try_grow(more)
-        {
+        if let Err(exhausted) = self.session.memory.try_keep(self.response_bytes) {
             return Err(Error::Unavailable(format!("not run, because {exhausted}")));
         }
         self.session.run(command).await

@@ -61,10 +61,11 @@ impl Service {
         &self,
         usage: &ConnectionUsage,
         bytes: Bytes,
-        has_written: bool,
+        session: &mut Session,
     ) -> Result<Body, Error> {
-        let body = self.admission.response_body(usage, bytes);
-        body.map_err(|_| match has_written {
+        let reserved = session.memory.take_encoded(bytes.len()).ok();
+        let body = reserved.and_then(|it| self.admission.read_body(usage, bytes, it).ok());
+        body.ok_or_else(|| match session.has_written {
             true => Error::Timeout(
                 "the request ran, but too many large responses are pending to send its results"
                     .into(),

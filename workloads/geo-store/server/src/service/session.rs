@@ -10,6 +10,7 @@ use quorate_geo_store_core::causal::Dependencies;
 use quorate_geo_store_core::redis::database;
 
 use crate::handle::{Handle, Protocol};
+use crate::reply_memory::ReplyMemory;
 
 /// A scan reads no further partition once its page has this many bytes of keys.
 const MAX_SCAN_BYTES: usize = 1 << 20;
@@ -20,6 +21,10 @@ pub struct Session {
     pub handle: Handle,
     /// Whether a command may have changed data.
     pub has_written: bool,
+    /// Covers the results until they are sent.
+    pub memory: ReplyMemory,
+    /// The size of the last result, with a margin for its encoding.
+    last_result_bytes: usize,
     protocol: Protocol,
     write: WriteLevel,
     read: ReadLevel,
@@ -42,6 +47,8 @@ impl Session {
         Ok(Self {
             handle: handle.clone(),
             has_written: false,
+            memory: ReplyMemory::default(),
+            last_result_bytes: 0,
             protocol,
             write,
             read,
@@ -61,9 +68,13 @@ impl Session {
             write: self.write,
             read: self.read,
             session: Some(self.dependencies.clone()),
+            reply_room: None,
         };
         self.has_written |= request.is_write();
-        let response = self.handle.call(self.protocol, request).await?;
+        self.memory.anticipate(self.last_result_bytes);
+        let response = self.handle.call(self.protocol, request, &mut self.memory);
+        let response = response.await?;
+        self.last_result_bytes = response.bytes() / 3 * 4;
         if let Some(dependencies) = response.session {
             self.dependencies = dependencies;
         }
@@ -89,6 +100,7 @@ impl Session {
                 return Err(unexpected_outcome());
             };
             page.add(keys);
+            self.memory.hold(self.last_result_bytes);
             cursor = next;
             if cursor == 0 || page.keys.len() >= limit || page.read_bytes >= MAX_SCAN_BYTES {
                 return Ok((page.keys, cursor));

@@ -6,13 +6,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{Stream, stream};
 use quorate_geo_store_core::api::{Command, Error, Item, Outcome};
-use quorate_server_base::client_memory::{self, Use};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio_util::sync::CancellationToken;
 
 use super::session::{Session, unexpected_outcome};
 use crate::handle::Watch;
-use crate::pending::item_bytes;
 
 /// The pause between two reads, so that the watchers of a busy key do not crowd out its writers.
 const MIN_READ_INTERVAL: Duration = Duration::from_millis(10);
@@ -58,6 +56,8 @@ impl Watcher {
             _permit: permit,
         };
         watcher.refresh().await?;
+        // Later reads wait for their memory, and then return the current value.
+        watcher.session.memory.max_wait = Duration::MAX;
         Ok(watcher)
     }
 
@@ -97,26 +97,20 @@ impl Watcher {
         &mut self,
         encode: &(impl Fn(&Session, Option<Item>) -> Bytes + Sync),
     ) -> Result<Bytes, Error> {
-        let memory = client_memory::global();
-        let mut item = self.next().await?;
-        // The read below waits while the memory is full, so it must not be filled by this watch.
-        let length = item.as_ref().map_or(0, item_bytes);
-        let length = length.min(memory.limit(Use::Reply) / 2);
-        let mut reserved = if let Ok(reserved) = memory.try_reserve(Use::Reply, length) {
-            reserved
-        } else {
-            // A waiting watch holds no value. It reads the then current one.
-            drop(item);
-            let reserved = memory.reserve(Use::Reply, length).await;
+        loop {
+            let item = self.next().await?;
+            let bytes = encode(&self.session, item);
+            let length = bytes.len();
+            if let Ok(reserved) = self.session.memory.take_encoded(length) {
+                return Ok(reserved.attach(bytes));
+            }
+            // The encoding has outgrown the room. A waiting watch holds no value.
+            drop(bytes);
+            let reserved = self.session.memory.reserve(length).await;
+            reserved.map_err(|exhausted| Error::Unavailable(exhausted.to_string()))?;
             self.digest = None;
             self.refresh().await?;
-            item = self.unsent.take().expect("there was no digest to match");
-            reserved
-        };
-        let bytes = encode(&self.session, item);
-        reserved.shrink_to(bytes.len());
-        reserved.grow(bytes.len() - reserved.bytes());
-        Ok(reserved.attach(bytes))
+        }
     }
 
     async fn next(&mut self) -> Result<Option<Item>, Error> {
@@ -124,6 +118,7 @@ impl Watcher {
             if let Some(item) = self.unsent.take() {
                 return Ok(item);
             }
+            self.session.memory.keep(0);
             tokio::time::sleep(MIN_READ_INTERVAL).await;
             self.changes.changed().await;
             self.refresh().await?;

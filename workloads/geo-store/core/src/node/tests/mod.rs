@@ -13,6 +13,7 @@ mod redis;
 mod regions;
 mod repair;
 mod replication;
+mod reply_room;
 mod scripts;
 mod single_winner;
 mod status;
@@ -70,6 +71,7 @@ fn request(operation: Operation) -> Request {
         write: WriteLevel::Quorum,
         read: ReadLevel::One,
         session: None,
+        reply_room: None,
     }
 }
 

@@ -47,19 +47,6 @@ fn concurrent_scripts_are_isolated_through_a_planned_restart_of_the_first_replic
 }
 
 #[test]
-fn only_large_reads_are_refused_once_the_room_for_replies_is_used() {
-    let mut cluster = Cluster::start();
-    cluster.redis(0, &format!("set n {}", "x".repeat(100_000)));
-    for (node, _) in &mut cluster.nodes {
-        node.set_reply_room(1);
-    }
-    let mut run = |commands| cluster.send(0, redis_request(pipeline(commands))).0;
-    assert!(run("get n").is_ok());
-    assert!(matches!(run("get n"), Err(Error::Unavailable(_))));
-    assert!(run("strlen n").is_ok() && run("getdel n").is_ok());
-}
-
-#[test]
 fn the_next_replica_fetches_acknowledged_writes_before_it_runs_a_script() {
     let mut cluster = Cluster::start();
     cluster.is_lost = |to, message| to == 1 && matches!(message, Message::Deltas(_));

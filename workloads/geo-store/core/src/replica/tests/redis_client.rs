@@ -35,8 +35,9 @@ impl Member {
             delta_bytes: 0,
             published: Vec::new(),
         };
-        let replies = redis::execute(&mut keyspace, pipeline, &Shared::default(), self.now_ms);
-        (replies.unwrap(), keyspace.deltas)
+        let shared = Shared::default();
+        let replies = redis::execute(&mut keyspace, pipeline, &shared, self.now_ms, usize::MAX);
+        (replies.unwrap().unwrap(), keyspace.deltas)
     }
 
     /// Runs commands that do not have to wait.
