@@ -19,12 +19,15 @@ const RUNBOOKS: &[(&str, &str)] = runbooks![
     "QuorateClientsRefused",
     // Partitions are offline: corrupt, unwritable or without a leader.
     "QuorateDataOffline",
+    "QuorateDataReset",
+    "QuorateDegraded",
     // A member's disk is slow or stalled.
     "QuorateDiskAils",
     // A volume is predicted to be full within four days.
     "QuorateDiskFills",
     // A volume is almost out of free space.
     "QuorateDiskFull",
+    "QuorateDown",
     "QuorateHashMismatch",
     "QuorateLoadShed",
     // A Raft follower lags far behind the leader.
