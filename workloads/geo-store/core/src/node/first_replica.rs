@@ -28,6 +28,8 @@ const TAKEOVER_ROUNDS: u64 = 5;
 impl<S: Read> Node<S> {
     /// Shares the cursors and the script clock with the Redis listener.
     pub fn set_redis_state(&mut self, shared: Arc<redis::Shared>) {
+        self.replica
+            .set_max_removed_bytes(shared.script_limits.write_bytes);
         self.redis = shared;
     }
 

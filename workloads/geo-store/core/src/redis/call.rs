@@ -1,6 +1,7 @@
 //! A running command, and the operations and replies that several commands share.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_resp::{Args, Reply};
@@ -67,17 +68,24 @@ impl Call<'_> {
         data_type: DataType,
         ranks: Range<usize>,
     ) -> Result {
-        let (shared, since) = (self.shared, (self.shared.stopwatch)());
-        let max_bytes = shared.script_limits.write_bytes;
+        let since = (self.shared.stopwatch)();
         // From the high end, so that the remaining ranks stay the same.
         for batch in batches(ranks).rev() {
             collection.remove_ranks(data_type, batch)?;
-            let bytes = collection.saved_bytes();
-            if bytes > max_bytes {
-                return Err(Failure::RemovalTooLarge(max_bytes));
-            }
-            shared.note_progress(since, (shared.stopwatch)() + MAX_IDLE_TIME, bytes);
+            self.check_removal(collection, since)?;
         }
+        Ok(())
+    }
+
+    /// Ends one batch of a removal that began at `since`. It fails, which undoes the command, once
+    /// the tombstones would not fit in memory.
+    pub fn check_removal(&self, collection: &dyn Collections, since: Duration) -> Result {
+        let (shared, bytes) = (self.shared, collection.saved_bytes());
+        let max_bytes = shared.script_limits.write_bytes;
+        if bytes > max_bytes {
+            return Err(Failure::RemovalTooLarge(max_bytes));
+        }
+        shared.note_progress(since, (shared.stopwatch)() + MAX_IDLE_TIME, bytes);
         Ok(())
     }
 

@@ -106,6 +106,10 @@ impl Spec {
             )
     }
 
+    pub(super) fn only_removes(&self) -> bool {
+        self.writes && !self.needs_space() && self.name() != b"publish"
+    }
+
     /// Whether it uses exactly one key, and so never needs a second member.
     pub fn has_one_key(&self, args: Args<'_>) -> bool {
         matches!((self.run, args.len()), (Run::Key(_), _) | (Run::Keys(_), 2))

@@ -17,6 +17,8 @@ const MAX_OUTPUT_BYTES: usize = 256 << 10;
 const MAX_SCRIPT_SHARE: Duration = Duration::from_millis(20);
 /// A pipeline also stops with less room than this, so that no short reply undoes its command.
 const MIN_REPLY_ROOM: usize = 64;
+/// What a removal may write without counting against the limit of its transaction.
+const SMALL_REMOVAL_BYTES: usize = 4 << 10;
 
 /// A length that no command name exceeds.
 pub const MAX_NAME_BYTES: usize = 16;
@@ -199,9 +201,20 @@ impl Executor<'_> {
         self.database = pipeline.database;
         Reply::new(out, pipeline.version()).array(pipeline.count() as usize);
         let mut reader = pipeline.reader();
+        let max_removed_bytes = self.shared.script_limits.write_bytes;
+        let mut removed_bytes = 0;
         while let Some(args) = reader.read() {
+            let before = self.keyspace.written_bytes();
             self.reply_to(args, pipeline.version(), out, usize::MAX)?;
             check_reply_size(out.len())?;
+            // The size of a transaction bounds its other writes, but a short command can remove much.
+            let bytes = self.keyspace.written_bytes() - before;
+            if bytes > SMALL_REMOVAL_BYTES && Spec::of(args).is_ok_and(|it| it.only_removes()) {
+                removed_bytes += bytes;
+            }
+            if removed_bytes > max_removed_bytes {
+                return Err(Failure::RemovalTooLarge(max_removed_bytes));
+            }
         }
         Ok(())
     }

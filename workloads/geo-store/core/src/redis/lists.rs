@@ -75,25 +75,28 @@ pub fn lrem(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
     if count < 0 {
         batches.reverse();
     }
-    let mut found = Vec::new();
-    'search: for batch in batches {
-        let mut members = list.members(List, batch)?;
+    let since = (call.shared.stopwatch)();
+    let limit = usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX);
+    let mut removed = 0;
+    for batch in batches {
+        // Removals lower the ranks that follow them.
+        let shift = if count < 0 { 0 } else { removed };
+        let mut members = list.members(List, batch.start - shift..batch.end - shift)?;
         if count < 0 {
             members.reverse();
         }
         for (_, name) in members {
             if list.child(List, &name)?.as_deref() == call.args.get(3) {
-                found.push(name);
-                if found.len() as u64 == count.unsigned_abs() {
-                    break 'search;
+                list.remove_child(List, &name)?;
+                removed += 1;
+                if removed == limit {
+                    return call.count(removed);
                 }
             }
         }
+        call.check_removal(list, since)?;
     }
-    for name in &found {
-        list.remove_child(List, name)?;
-    }
-    call.count(found.len())
+    call.count(removed)
 }
 
 /// `LMOVE source destination LEFT|RIGHT LEFT|RIGHT` and `RPOPLPUSH source destination`

@@ -23,7 +23,7 @@ pub struct ScriptLimits {
     pub heap_bytes: usize,
     /// The script's reply, and a range of a list or sorted set that it reads.
     pub reply_bytes: usize,
-    /// Also bounds the removal of a range outside a script.
+    /// Also bounds the removals of a request outside a script.
     pub write_bytes: usize,
 }
 

@@ -51,8 +51,10 @@ pub fn add(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
 /// `ZREM key member [member ...]`
 pub fn remove(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
     let (set, mut count) = (key.collections(), 0);
+    let since = (call.shared.stopwatch)();
     for member in call.args.from(2).iter() {
         count += usize::from(set.remove_child(SortedSet, member)?);
+        call.check_removal(set, since)?;
     }
     call.count(count)
 }

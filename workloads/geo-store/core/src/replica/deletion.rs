@@ -2,30 +2,67 @@
 //!
 //! So a request deletes a bounded part of a key, and hides the rest behind a mask. Maintenance
 //! deletes hidden and expired contents in steps, and the head row last.
+//!
+//! Only a head row has masks. The removal of fields and elements is therefore limited instead.
 
 use bytes::Bytes;
 use quorate_store::{Read, StateError};
 
+use super::ReplicaError;
 use super::entry::Entry;
 use super::keys;
 use super::table::Record;
 use super::transaction::{DELTA_BYTES, Transaction};
+use crate::api::Error;
 
 /// The tombstones that the requests of one batch write for the children of deleted keys.
 pub const MAX_DELETED_BYTES: usize = 4 << 20;
 /// What each further request may still write, because a small key is cheaper to delete than to hide.
 const MIN_DELETED_BYTES: usize = 16 << 10;
+/// Beyond this size of a batch's tombstones, even a small collection is only hidden.
+const MAX_SMALL_DELETED_BYTES: usize = 2 * MAX_DELETED_BYTES;
+/// See [`super::Replica::set_max_removed_bytes`].
+pub const DEFAULT_MAX_REMOVED_BYTES: usize = 16 << 20;
 
 type Matches<'a> = &'a dyn Fn(&Entry) -> bool;
 
 impl<S: Read> Transaction<'_, S> {
-    /// Removes or hides all observed updates of a row and its descendants.
-    pub fn delete(&mut self, record: Record) -> Result<(), StateError> {
-        if record.key != self.head().key {
-            return self.delete_matching(record, &|_| true);
+    /// Removes or hides all observed updates of the key.
+    pub fn delete_key(&mut self) -> Result<(), StateError> {
+        let record = self.head().clone();
+        self.delete_head(record)
+    }
+
+    /// Removes all observed updates of a row and its descendants. Only those of a whole key can be
+    /// hidden.
+    pub fn delete(&mut self, record: Record) -> Result<(), ReplicaError> {
+        if record.key == self.head().key {
+            return Ok(self.delete_head(record)?);
         }
-        let left = MAX_DELETED_BYTES.saturating_sub(self.table.deleted_bytes);
-        let max_bytes = left.max(MIN_DELETED_BYTES);
+        // If this stops early, the check fails.
+        let left = self.max_removed_bytes.saturating_sub(self.removed_bytes());
+        self.delete_descendants(&record, &Bytes::new(), &|_| true, left + 1)?;
+        self.delete_row(record, &|_| true)?;
+        self.check_removed_bytes()
+    }
+
+    /// Fails once the request's tombstones would not fit in memory, which undoes it.
+    pub fn check_removed_bytes(&self) -> Result<(), ReplicaError> {
+        if self.removed_bytes() > self.max_removed_bytes {
+            let message = format!(
+                "the request would remove more than {} bytes; remove the nested fields or elements in smaller requests, delete the whole key, or raise spec.resources.requests.memory",
+                self.max_removed_bytes
+            );
+            return Err(Error::TooLarge(message).into());
+        }
+        Ok(())
+    }
+
+    fn delete_head(&mut self, record: Record) -> Result<(), StateError> {
+        let max_bytes = match self.table.deleted_bytes {
+            MAX_SMALL_DELETED_BYTES.. => 0,
+            deleted => MIN_DELETED_BYTES.max(MAX_DELETED_BYTES.saturating_sub(deleted)),
+        };
         let before = self.saved_bytes;
         let next = self.delete_descendants(&record, &Bytes::new(), &|_| true, max_bytes)?;
         self.table.deleted_bytes += self.saved_bytes - before;
@@ -35,14 +72,15 @@ impl<S: Read> Transaction<'_, S> {
         }
     }
 
-    /// Removes the entries that match from a row and all its descendants.
-    pub fn delete_matching(
-        &mut self,
-        record: Record,
-        matches: Matches<'_>,
-    ) -> Result<(), StateError> {
-        self.delete_descendants(&record, &Bytes::new(), matches, usize::MAX)?;
-        self.delete_row(record, matches)
+    /// Removes the key's entries that match. If they are too many for one request, it removes only
+    /// some, and returns false.
+    pub fn try_delete_matching(&mut self, matches: Matches<'_>) -> Result<bool, StateError> {
+        let head = self.head().clone();
+        let next = self.delete_descendants(&head, &Bytes::new(), matches, MAX_DELETED_BYTES)?;
+        if next.is_none() {
+            self.delete_row(head, matches)?;
+        }
+        Ok(next.is_none())
     }
 
     /// One step of removing the key's entries that match, from the storage key `from` on. The first

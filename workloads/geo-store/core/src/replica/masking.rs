@@ -72,22 +72,27 @@ impl Row {
 impl<S: Read> Transaction<'_, S> {
     /// Hides the contents of a key that expired at `time`, and removes its expiry.
     pub fn hide_expired(&mut self, time: u64) -> Result<(), StateError> {
-        let mut head = self.head().clone();
         if planted!(DeletesExpiredOnWrite) {
-            return self.delete(head);
+            return self.delete_key();
         }
         // After an earlier change, it was this request that expired the key.
         if !self.uses_masks || self.has_changes() {
-            return self.delete(head);
+            return self.delete_key();
         }
-        if head.row.expiries(Role::Mask).count() >= MAX_MASKS {
-            let mask = head.row.mask.clone();
-            return self.delete_matching(head, &|entry| {
+        if self.head().row.expiries(Role::Mask).count() >= MAX_MASKS {
+            let mask = self.head().row.mask.clone();
+            let is_deleted = self.try_delete_matching(&|entry| {
                 !(mask.hides(entry)
                     || entry.id.kind.is_marker()
                     || entry.role() == Some(Role::Mask))
-            });
+            })?;
+            if is_deleted {
+                return Ok(());
+            }
+            // One more mask is small beside contents of this size.
+            self.seal_at(0);
         }
+        let mut head = self.head().clone();
         head.row.remove_expiry(self.dot);
         self.hide(head, time)
     }

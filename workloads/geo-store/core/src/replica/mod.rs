@@ -149,6 +149,7 @@ impl<S: Read> Replica<S> {
             clock: HybridClock::default(),
             is_new,
             uses_masks: true,
+            max_removed_bytes: deletion::DEFAULT_MAX_REMOVED_BYTES,
             journal: None,
             watched: watched::WatchedKeys::new(config.actor),
             local_state,
@@ -173,6 +174,11 @@ impl<S: Read> Replica<S> {
     /// Sets whether a write to an expired key hides the old contents (the default) or deletes them.
     pub fn set_uses_masks(&mut self, uses_masks: bool) {
         self.uses_masks = uses_masks;
+    }
+
+    /// Sets the most bytes of tombstones that one request may write for fields and set elements.
+    pub fn set_max_removed_bytes(&mut self, bytes: usize) {
+        self.max_removed_bytes = bytes;
     }
 
     /// Checks a command without reading any data.
@@ -333,8 +339,8 @@ impl<S: Read> Replica<S> {
         self.versions[usize::from(partition)].clear(self.config.actor);
     }
 
-    /// Prunes, folds and expires in at most about `max_rows` rows, continuing where the last call for the partition ended. An
-    /// expired key is deleted at once, whatever its size. The call costs almost nothing if there is nothing to do. Returns the
+    /// Prunes, folds and expires in at most about `max_rows` rows, continuing where the last call for the partition ended. A
+    /// large expired key is deleted in steps. The call costs almost nothing if there is nothing to do. Returns the
     /// deltas of its updates.
     pub fn maintain(
         &mut self,

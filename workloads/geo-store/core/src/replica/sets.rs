@@ -58,6 +58,7 @@ impl<S: Read> Transaction<'_, S> {
                 self.write_child(&mut target, marker, &mut element)?;
             } else {
                 self.save(&mut element)?;
+                self.check_removed_bytes()?;
                 self.seal_at(DELTA_BYTES);
             }
         }

@@ -20,6 +20,7 @@ pub struct Replica<S> {
     pub(super) clock: HybridClock,
     pub(super) is_new: bool,
     pub(super) uses_masks: bool,
+    pub(super) max_removed_bytes: usize,
     pub(super) journal: Option<Vec<Undo>>,
     pub(super) watched: WatchedKeys,
     pub(super) local_state: Bytes,

@@ -84,7 +84,7 @@ impl<S: Read> Transaction<'_, S> {
             Operation::Remove(_) | Operation::Expire(_) if self.is_expired() => Outcome::Count(0),
             Operation::Delete if self.is_expired() => {
                 if path.is_empty() {
-                    self.delete(self.head().clone())?;
+                    self.delete_key()?;
                 }
                 Outcome::Count(0)
             }
@@ -100,7 +100,7 @@ impl<S: Read> Transaction<'_, S> {
             } => {
                 let replaces_key = path.is_empty() && *data_type != Some(DataType::JsonRegister);
                 if replaces_key && self.is_expired() {
-                    self.delete(self.head().clone())?;
+                    self.delete_key()?;
                 }
                 let target = self.prepare(path)?;
                 self.set(target, *data_type, value, context.as_ref(), *timestamp_ms)?;

@@ -36,6 +36,8 @@ pub struct Transaction<'a, S> {
     pub clock: HybridClock,
     /// See [`Replica::set_uses_masks`].
     pub uses_masks: bool,
+    /// See [`Replica::set_max_removed_bytes`].
+    pub max_removed_bytes: usize,
     /// The dot of the delta that is being built.
     pub dot: Dot,
     pub table: &'a mut Table<S>,
@@ -92,6 +94,7 @@ impl<S: Read> Replica<S> {
             environment,
             clock: self.clock,
             uses_masks: self.uses_masks,
+            max_removed_bytes: self.max_removed_bytes,
             dot: first,
             savepoint: self.table.savepoint(bucket),
             may_undo: true,
@@ -159,6 +162,11 @@ impl<S: Read> Transaction<'_, S> {
         row.entries
             .iter()
             .filter(|entry| entry.dots().any(|dot| dot == self.dot))
+    }
+
+    /// The size of the rows that deletions have saved.
+    pub fn removed_bytes(&self) -> usize {
+        self.saved_bytes - self.written_bytes
     }
 
     /// Whether an earlier step has changed a row.

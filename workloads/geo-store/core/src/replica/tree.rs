@@ -145,7 +145,7 @@ impl<S: Read> Transaction<'_, S> {
             return Ok(());
         }
         if !head.row.has_masks() {
-            return self.delete(head);
+            return self.delete_key();
         }
         head.row.remove_expiry(self.dot);
         self.save(&mut head)?;
