@@ -16,6 +16,7 @@ use quorate_testkit::{Credentials, Expect, Load, Up, Workload, cache, commit_log
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
+use crate::raft_cluster::variant;
 use crate::shell::write_documents;
 use crate::test_lock::{lock_machine, quorate};
 
@@ -23,6 +24,7 @@ const NAME: &str = "demo";
 const DEADLINE: Duration = Duration::from_secs(180);
 /// The clients' pause between operations: these tests take minutes.
 const CLIENT_PAUSE: Duration = Duration::from_millis(20);
+const EMULATED_BINARIES: &str = "QUORATE_EMULATED_BINARIES";
 const OLD_IMAGE: &str = "quorate:released";
 const NEW_IMAGE: &str = "quorate:working-tree";
 
@@ -50,6 +52,45 @@ fn the_data_of_every_release_opens_intact() -> Result<()> {
             _ => 21,
         };
         ensure!(backups >= min_backups, "{release:?} has {backups} backups");
+        if !consents && std::env::var_os(EMULATED_BINARIES).is_none() {
+            restart_raft_clusters_together(&release.fixture())
+                .with_context(|| format!("{release:?}"))?;
+        }
+    }
+    Ok(())
+}
+
+/// Runs a fixture's RaftClusters with a build that reports an old version, and upgrades them.
+fn restart_raft_clusters_together(fixture: &Fixture) -> Result<()> {
+    const KIND: &str = "RaftCluster";
+    let mut parts = fixture.parts()?.into_iter();
+    let part = parts.find(|it| it.has_kind(KIND).is_ok_and(|found| found));
+    let part = part.context("it has no RaftCluster")?;
+    let folder = tempfile::tempdir()?;
+    let state = folder.path().join("state");
+    let image = part.restore_only(KIND, &state)?;
+    let image = format!("--image={image}={}", variant("old").display());
+    part.verify_restart_together(&Up::start_secure(&quorate(), &state, &[&image])?)
+}
+
+/// The same for every kind, with the real members of the last release that is too old to roll.
+#[test]
+#[ignore = "builds an earlier release: make soak PART=upgrades/processes"]
+fn every_kind_of_an_older_release_restarts_together() -> Result<()> {
+    let _lock = lock_machine();
+    let releases = releases()?;
+    let release = &releases[releases.len() - 2];
+    let build = release.build()?;
+    for part in release.fixture().parts()? {
+        let folder = tempfile::tempdir()?;
+        let state = folder.path().join("state");
+        part.restore(&state)?;
+        let mut old = Up::start_secure(&build.binary("quorate"), &state, &[])?;
+        part.verify_contents(&old)?;
+        // Members outlive a killed `up`, and the next one adopts them.
+        old.stop(Signal::KILL, DEADLINE)?;
+        part.verify_restart_together(&Up::start_secure(&quorate(), &state, &[])?)
+            .with_context(|| part.folder().display().to_string())?;
     }
     Ok(())
 }
@@ -72,7 +113,7 @@ fn verify(fixture: &Fixture, consents: bool) -> Result<usize> {
     let mut backups = 0;
     for part in fixture.parts()? {
         let name = part.folder().display().to_string();
-        backups += match std::env::var_os("QUORATE_EMULATED_BINARIES") {
+        backups += match std::env::var_os(EMULATED_BINARIES) {
             Some(emulated) => verify_emulated(&part, Path::new(&emulated)),
             None => verify_part(&part, &quorate(), consents),
         }

@@ -12,6 +12,9 @@ use crate::{Member, Up};
 /// Opening an earlier release's fixture upgrades all of its resources at once, pod by pod.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(600);
 
+/// The label whose value is [`Case::app`].
+pub(crate) const APP: &str = "app.kubernetes.io/name";
+
 /// The name of a Secret in every fixture.
 pub(crate) const SECRET: &str = "fixture";
 /// The password in [`SECRET`].
@@ -68,6 +71,12 @@ impl Case {
     /// As `KIND/NAME`.
     pub(crate) fn key(&self) -> String {
         format!("{}/{}", self.kind, self.name)
+    }
+
+    /// Its kind as in labels and in the name of its binary, such as `raft-cluster`.
+    pub(crate) fn app(&self) -> &'static str {
+        let binary = self.binaries.last().expect("a case has a binary");
+        binary.trim_start_matches("quorate-")
     }
 
     /// Waits until the resource is Ready.

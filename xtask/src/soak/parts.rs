@@ -176,7 +176,7 @@ pub const PARTS: &[Part] = &[
         step("on-quorate", 13, FastTierWith("QUORATE_TEST_ON_QUORATE='true'")),
     ] },
     Part { name: "upgrades", about: "upgrades from the previous release, canaries and rollbacks", steps: &[
-        step("processes", 60, Processes("--ignored releases:: adoption::")),
+        step("processes", 85, Processes("--ignored releases:: adoption::")),
         step("rollouts", 15, Processes("--ignored rollouts::")),
         step("kubernetes", 65, Kubernetes("--ignored releases::")),
         step("analyses", 22, Kubernetes("--ignored argo_rollouts_analyses_each_build")),

@@ -3,7 +3,8 @@
 use anyhow::{Context, Result, ensure};
 use serde_json::{Map, Value};
 
-use crate::condition;
+use crate::fixture_case::Case;
+use crate::{Up, condition};
 
 /// The reason of a held resource's conditions.
 pub(super) const CONSENT_REQUIRED: &str = "ConsentRequired";
@@ -21,4 +22,23 @@ pub(super) fn consent_lines(resource: &Value) -> Result<(Value, Value)> {
         Ok(fields.into())
     };
     Ok((spec("Add `")?, spec("behaviour, or `")?))
+}
+
+/// The manifest of a held resource, with the lines that keep its behaviour.
+pub(super) fn completed_manifest(up: &Up, case: &Case) -> Result<Value> {
+    let mut resource = up.get(case.kind, case.name)?;
+    let (lines, _) = consent_lines(&resource).with_context(|| case.key())?;
+    let mut manifest = case.manifest();
+    manifest["spec"] = resource["spec"].take();
+    for (field, value) in lines.as_object().into_iter().flatten() {
+        manifest["spec"][field] = value.clone();
+    }
+    Ok(manifest)
+}
+
+pub(super) fn apply(up: &Up, manifest: &Value) -> Result<()> {
+    let file = tempfile::NamedTempFile::new()?;
+    std::fs::write(&file, manifest.to_string())?;
+    up.run(&["apply", "-f", &file.path().to_string_lossy()])
+        .map(drop)
 }

@@ -9,11 +9,11 @@ use anyhow::{Context, Result, bail, ensure};
 use rustix::process::Signal;
 use serde_json::{Map, Value, json};
 
-use super::consent::consent_lines;
-use super::{Build, backups, cases};
-use crate::Up;
+use super::consent::{apply, completed_manifest};
+use super::{Build, backups, cases, restart_together};
 use crate::command::output;
-use crate::fixture_case::{Case, DEADLINE, secret};
+use crate::fixture_case::{APP, Case, DEADLINE, secret};
+use crate::{Member, Up};
 
 const ARCHIVE: &str = "state.tar.gz";
 const CONTENTS: &str = "contents.json";
@@ -45,9 +45,7 @@ impl Fixture {
         let mut parts = BTreeMap::<_, Vec<_>>::new();
         for case in cases::all() {
             if case.binaries.iter().all(|it| build.binary(it).is_file()) {
-                let binary = case.binaries.last().context("the case has no binary")?;
-                let name = binary.trim_start_matches("quorate-");
-                parts.entry(name).or_default().push(case);
+                parts.entry(case.app()).or_default().push(case);
             }
         }
         for (name, cases) in parts {
@@ -202,19 +200,76 @@ impl Fixture {
 
     /// Adds the lines that keep its behaviour to each resource's manifest.
     fn consent(&self, up: &Up) -> Result<()> {
-        let file = tempfile::NamedTempFile::new()?;
         for case in cases_in(&self.expected()?["resources"])? {
-            let mut resource = up.get(case.kind, case.name)?;
-            let (lines, _) = consent_lines(&resource).with_context(|| case.key())?;
-            let mut manifest = case.manifest();
-            manifest["spec"] = resource["spec"].take();
-            for (field, value) in lines.as_object().into_iter().flatten() {
-                manifest["spec"][field] = value.clone();
-            }
-            std::fs::write(&file, manifest.to_string())?;
-            up.run(&["apply", "-f", &file.path().to_string_lossy()])?;
+            apply(up, &completed_manifest(up, &case)?)?;
         }
         Ok(())
+    }
+
+    /// Checks the upgrade of members that are too old to roll, which `up` runs for every resource
+    /// of this fixture that it has. They must restart together, and only with consent.
+    ///
+    /// # Errors
+    /// When a step does not end as it should, or names the first difference in the data.
+    pub fn verify_restart_together(&self, up: &Up) -> Result<()> {
+        let expected = self.expected()?;
+        let mut cases = cases_in(&expected["resources"])?;
+        cases.retain(|case| up.get(case.kind, case.name).is_ok());
+        ensure!(!cases.is_empty(), "none of its resources exists");
+        restart_together::run(up, &cases)?;
+        for case in &cases {
+            let key = case.key();
+            up.wait(&format!("{key} has its contents"), DEADLINE, || {
+                let found = (case.read)(up, case)?;
+                compare_contents(case, &expected["resources"][&key], found).map(|()| true)
+            })?;
+        }
+        let claims = "persistentvolumeclaims";
+        let found = objects(up)?;
+        let members = up.members()?;
+        let stored = expected["objects"][claims]
+            .as_object()
+            .into_iter()
+            .flatten();
+        for (name, claim) in stored {
+            let is_used = |pod: &Member| *name == format!("data-{}", pod.name);
+            if members.iter().any(is_used) {
+                compare(name, claim, &found[claims][name])?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Unpacks the state folder with the resources of only one kind. Returns their image.
+    ///
+    /// # Errors
+    /// When a file cannot be read or removed, or the fixture lacks the kind.
+    pub fn restore_only(&self, kind: &str, state: &Path) -> Result<String> {
+        self.restore(state)?;
+        let cases = cases::all();
+        let case = cases.iter().find(|case| case.kind == kind);
+        let app = case.context("no such kind")?.app();
+        let mut image = None;
+        for objects in std::fs::read_dir(state.join("objects"))? {
+            let Ok(files) = std::fs::read_dir(objects?.path().join("default")) else {
+                continue;
+            };
+            for entry in files {
+                let file = entry?.path();
+                let object: Value = serde_json::from_slice(&std::fs::read(&file)?)?;
+                let is_other = match object["kind"].as_str() {
+                    Some("StatefulSet" | "Pod") => object["metadata"]["labels"][APP] != app,
+                    _ => object["apiVersion"] == "quorate.dev/v1alpha1" && object["kind"] != kind,
+                };
+                if is_other {
+                    std::fs::remove_file(file)?;
+                } else if object["kind"] == "StatefulSet" {
+                    let container = &object["spec"]["template"]["spec"]["containers"][0];
+                    image = container["image"].as_str().map(str::to_owned);
+                }
+            }
+        }
+        image.with_context(|| format!("the fixture has no {kind}"))
     }
 
     /// Checks that resources that were created again serve what the release stored, from the same claims and identities.
@@ -276,7 +331,11 @@ impl Fixture {
         Ok(serde_json::from_slice(&text)?)
     }
 
-    fn verify_contents(&self, up: &Up) -> Result<()> {
+    /// Checks that every resource is Ready, and serves what the release stored.
+    ///
+    /// # Errors
+    /// Names the first difference.
+    pub fn verify_contents(&self, up: &Up) -> Result<()> {
         let expected = self.expected()?["resources"].take();
         let cases = cases_in(&expected)?;
         ensure!(!cases.is_empty(), "the fixture has no resources");

@@ -4,6 +4,7 @@ mod backups;
 mod cases;
 mod consent;
 mod fixture;
+mod restart_together;
 mod upgrade;
 
 use std::path::{Path, PathBuf};
