@@ -1,5 +1,4 @@
-//! Layered configuration of a Quorate server. Precedence: flags, environment, YAML file, the file of defaults
-//! beside it, built-in defaults.
+//! Layered configuration of a Quorate server. Precedence: flags, environment, YAML file, built-in defaults.
 //!
 //! A setting has one name in three spellings (see [`SettingNames`]). clap parses every value, whatever its source, so all
 //! sources behave alike and fail with the same message. clap stops at the first error, so each value is first parsed

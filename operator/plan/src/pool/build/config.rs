@@ -14,8 +14,6 @@ use crate::{Env, Object};
 
 /// The file's name in the ConfigMap.
 pub(super) const FILE: &str = "config.yaml";
-/// The file beside it with the settings that an older image must ignore.
-const DEFAULTS_FILE: &str = "config.defaults.yaml";
 
 /// One ConfigMap for all revisions: a member that restarts in the middle of a roll may read the new file early, which
 /// is harmless, since any two valid files can serve in one group.
@@ -31,7 +29,6 @@ pub(super) fn config_map(pool: &Pool, env: &Env) -> ConfigMap {
         metadata: pool.meta("-config"),
         data: Some(
             live.chain(backup)
-                .chain(defaults(pool))
                 .chain(pool.optional_files.iter().cloned())
                 .chain([(
                     FILE.to_owned(),
@@ -77,28 +74,23 @@ pub(super) fn hash(pool: &Pool, env: &Env) -> String {
 fn yaml(pool: &Pool, env: &Env) -> String {
     let format = pool.logging.format;
     format!(
-        "cluster: \"{}\"\n{}{}drainTimeoutMs: {}\nlogFormat: {format}\nlogFilter: \"{}\"\n",
+        "cluster: \"{}\"\n{}{}{}drainTimeoutMs: {}\nlogFormat: {format}\nlogFilter: \"{}\"\n",
         pool.owner.cluster_id(),
         pool.program.config,
+        memory_budget_line(pool).unwrap_or_default(),
         callers(pool, env),
         drain_timeout_ms(pool),
         pool.logging.filter
     )
 }
 
-/// The file with the memory budget. An older image would refuse a flag or a key in [`FILE`], and a
-/// variable would change the pod template, so that an upgrade of the operator restarts all members.
-/// The hash omits the file, because the template already has the resources.
-fn defaults(pool: &Pool) -> Option<(String, String)> {
+fn memory_budget_line(pool: &Pool) -> Option<String> {
     // The memory of a pod that runs users' commands is for those.
     if pool.credentials.runs_user_code {
         return None;
     }
     let bytes = u64::try_from(memory_budget(&pool.resources)?).unwrap_or(u64::MAX);
-    Some((
-        DEFAULTS_FILE.into(),
-        format!("memoryBudgetBytes: {bytes}\n"),
-    ))
+    Some(format!("memoryBudgetBytes: {bytes}\n"))
 }
 
 /// The lines with the hosts and origins that the client listener accepts.

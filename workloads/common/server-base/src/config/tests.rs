@@ -97,20 +97,6 @@ fn precedence_is_flag_environment_file_default() {
 }
 
 #[test]
-fn the_file_of_defaults_yields_to_the_settings_file_and_may_have_later_keys() {
-    let dir = tempfile::tempdir().unwrap();
-    let path = dir.path().join("config.yaml");
-    std::fs::write(&path, "name: file\n").unwrap();
-    let defaults = "name: default\nclientPort: 1\nlaterSetting: 2\n";
-    std::fs::write(dir.path().join("config.defaults.yaml"), defaults).unwrap();
-    let arguments = vec!["sample".into(), "--config".into(), path.into()];
-    let Loaded::Run(sample) = load_from::<Sample>(PROGRAM, arguments, &|_| None).unwrap() else {
-        panic!("nothing is to be printed");
-    };
-    assert_eq!((sample.name.as_str(), sample.client_port), ("file", 1));
-}
-
-#[test]
 fn an_empty_variable_and_a_null_count_as_not_given() {
     let sample = sample(&[], &[("QUORATE_TLS_DIR", "")], "name: 007\ntlsDir: null\n");
     assert_eq!((sample.name.as_str(), sample.tls_dir), ("007", None));
