@@ -6,7 +6,7 @@ use quorate_plan::Env;
 pub const CLUSTER_DOMAIN: &str = "cluster.local";
 /// There is no registry. The name includes the version, so a new `quorate` rolls its members as a
 /// new operator does.
-pub(crate) const DEFAULT_IMAGE: &str = concat!("quorate:", env!("CARGO_PKG_VERSION"));
+const DEFAULT_IMAGE: &str = concat!("quorate:", env!("CARGO_PKG_VERSION"));
 
 /// The environment that object builders need.
 pub(crate) fn env() -> Env {

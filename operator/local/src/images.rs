@@ -8,10 +8,6 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 
 use crate::background_build::BackgroundBuild;
-use crate::env::DEFAULT_IMAGE;
-
-/// The default image of releases 0.1.0 to 0.3.0, whose binaries all report version 0.1.0.
-const RELEASED_DEFAULT_IMAGE: &str = "quorate:0.1.0";
 
 /// The table of `--image NAME=PATH`, and where to look without an entry.
 #[derive(Clone, Debug, Default)]
@@ -116,8 +112,7 @@ impl Images {
     /// # Errors
     /// If no binary is found.
     pub fn resolve(&self, image: &str, binary: &str) -> Result<PathBuf, ImageError> {
-        let alias = (image == DEFAULT_IMAGE).then_some(RELEASED_DEFAULT_IMAGE);
-        if let Some(path) = self.table.get(image).or_else(|| self.table.get(alias?)) {
+        if let Some(path) = self.table.get(image) {
             return match is_program(path) {
                 true => Ok(path.clone()),
                 false => Err(ImageError::NotExecutable {
@@ -164,16 +159,6 @@ mod tests {
         fs::write(&path, "").unwrap();
         fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
         path
-    }
-
-    #[test]
-    fn the_released_name_of_the_default_image_still_maps_it() {
-        let temp = tempfile::tempdir().unwrap();
-        let listed = program(temp.path().join("mine"));
-        let table = BTreeMap::from([("quorate:0.1.0".to_owned(), listed.clone())]);
-        let images = Images::new(table, None, OsString::new());
-        assert_eq!(images.resolve(DEFAULT_IMAGE, "a"), Ok(listed));
-        assert!(images.resolve("other:1", "a").is_err());
     }
 
     #[test]

@@ -2,23 +2,23 @@
 //! `demo-rcl`).
 //!
 //! Such a cluster keeps its names for life. They are in its claims, in the peer addresses of its raft configuration, in its
-//! certificates and in its clients' settings.
+//! certificates and in its clients' settings. Kubernetes cannot rename a claim, and a move would have
+//! to copy the data, so reading these names is the smaller and safer way.
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use quorate_api::RaftCluster;
 use serde_json::{Value, json};
 
 use super::constants::{NAMES, POOL};
 use crate::common::claim_owner::{annotation, owner_of};
-use crate::common::names::{CLIENT, PEERS, ordinal, set_name};
-use crate::pool::{KindNames, Reason, Step, VOLUME};
-use crate::{Action, GROUP_MARK, Observed, StoredObjects};
+use crate::common::names::{ordinal, set_name};
+use crate::pool::{KindNames, VOLUME};
+use crate::{GROUP_MARK, StoredObjects};
 
 const LEGACY_NAMES: KindNames = KindNames { tag: "", ..NAMES };
 
 /// Whether the status says that the first release created it.
-pub(super) fn is_legacy(resource: &RaftCluster) -> bool {
+fn is_legacy(resource: &RaftCluster) -> bool {
     let status = resource.status.as_ref();
     status.is_some_and(|status| status.legacy_names)
 }
@@ -45,48 +45,6 @@ pub(super) fn detect(resource: &mut Value, objects: StoredObjects<'_>) {
     {
         resource["status"]["legacyNames"] = json!(true);
     }
-}
-
-/// Deletes the tagged StatefulSet, pods and claims that the second release created beside those of a legacy cluster. Their
-/// members never joined the group, so they hold no data.
-pub(super) fn remove_duplicates(resource: &RaftCluster, observed: &Observed) -> Step {
-    let objects = StoredObjects {
-        stateful_sets: &observed.stateful_sets,
-        claims: &observed.claims,
-    };
-    let Some((name, uid)) = name_and_uid(&resource.metadata) else {
-        return Step::default();
-    };
-    let adopted = resource
-        .status
-        .as_ref()
-        .and_then(|it| it.common.adopted_uid.clone());
-    let uid = adopted.unwrap_or(uid);
-    if !is_legacy(resource) || has_tagged_group(objects, &name, &uid) {
-        return Step::default();
-    }
-    let tagged = set_name(&name, NAMES, POOL);
-    if let Some(set) = observed.stateful_sets.get(&tagged) {
-        let Some((name, uid)) = not_deleted(&set.metadata) else {
-            return Step::default();
-        };
-        // The operator has no right to delete the other objects.
-        let message = format!(
-            "removing StatefulSet {tagged} with its pods and claims: it is an empty duplicate. On Kubernetes, delete the rest with: \
-             kubectl delete pdb/{tagged} netpol/{tagged} sa/{tagged} cm/{tagged}-config svc/{tagged}{PEERS} svc/{tagged}{CLIENT}"
-        );
-        let orphan = Step::with_actions([Action::OrphanSet { name, uid }]);
-        return orphan.and(Step::event(Reason::UPGRADING, message));
-    }
-    let pods = observed.pods.iter();
-    let pods = pods
-        .filter(|(pod, _)| ordinal(&tagged, pod).is_some())
-        .filter_map(|(_, pod)| not_deleted(&pod.metadata))
-        .map(|(name, uid)| Action::DeletePod { name, uid });
-    let claims = claims_of(objects, &tagged, &uid)
-        .filter_map(|claim| not_deleted(&claim.metadata))
-        .map(|(name, uid)| Action::DeleteClaim { name, uid });
-    Step::with_actions(pods.chain(claims))
 }
 
 /// Whether the only data is in untagged claims, as a deleted legacy cluster of this name leaves them, perhaps beside its empty
@@ -124,26 +82,17 @@ fn claims_of<'a>(
     })
 }
 
-fn name_and_uid(metadata: &ObjectMeta) -> Option<(String, String)> {
-    metadata.name.clone().zip(metadata.uid.clone())
-}
-
-/// The name and UID of an object whose deletion has not begun.
-fn not_deleted(metadata: &ObjectMeta) -> Option<(String, String)> {
-    name_and_uid(metadata).filter(|_| metadata.deletion_timestamp.is_none())
-}
-
 #[cfg(test)]
 mod tests {
     use super::super::RaftClusters;
     use super::*;
     use crate::OWNER_UID;
-    use crate::{Desired, Env, Stage};
+    use crate::{Desired, Env, Observed, Stage};
 
     const UID: &str = "resource";
 
-    /// StatefulSets, pods, and claims with their owner's UID and whether their member is in the group.
-    fn observed(sets: &[&str], pods: &[&str], claims: &[(&str, &str, bool)]) -> Observed {
+    /// StatefulSets, and claims with their owner's UID and whether their member is in the group.
+    fn observed(sets: &[&str], claims: &[(&str, &str, bool)]) -> Observed {
         fn object<T: serde::de::DeserializeOwned>(name: &str, mut metadata: Value) -> (String, T) {
             metadata["name"] = json!(name);
             metadata["uid"] = json!(format!("uid-{name}"));
@@ -157,7 +106,6 @@ mod tests {
         });
         Observed {
             stateful_sets: sets.iter().map(|set| object(set, json!({}))).collect(),
-            pods: pods.iter().map(|pod| object(pod, json!({}))).collect(),
             claims: claims.collect(),
             ..Observed::default()
         }
@@ -192,13 +140,13 @@ mod tests {
             (&["demo-rcl"], &[(old, UID, true), (new, UID, false)], true),
             (&["demo"], &[(old, UID, false), (new, UID, true)], false),
         ] {
-            let resource = migrated(&observed(sets, &[], claims));
+            let resource = migrated(&observed(sets, claims));
             assert_eq!(is_legacy(&resource), expected, "{sets:?} {claims:?}");
         }
     }
 
     #[test]
-    fn a_legacy_cluster_keeps_its_names_and_gets_a_file_that_the_first_release_accepts() {
+    fn a_legacy_cluster_keeps_its_names() {
         let env = Env {
             cluster_domain: "cluster.local".into(),
             default_image: "member:1".into(),
@@ -206,7 +154,7 @@ mod tests {
             operator_namespace: None,
             platform: crate::Platform::Kubernetes,
         };
-        let resource = migrated(&observed(&["demo"], &[], &[]));
+        let resource = migrated(&observed(&["demo"], &[]));
         let desired = Desired::<RaftClusters>::of(resource, &env).unwrap();
         let pools = std::collections::BTreeMap::new();
         let objects: Vec<_> = desired.build(&Stage { pools }).into_iter().collect();
@@ -218,36 +166,5 @@ mod tests {
         let text = serde_json::to_string(&objects).unwrap();
         assert!(!text.contains("-rcl"));
         assert!(text.contains(r#"allowedHosts: \"demo-client,"#));
-    }
-
-    #[test]
-    fn only_empty_duplicates_are_removed_and_their_stateful_set_goes_first() {
-        let actions = |observed: &Observed| {
-            let step = remove_duplicates(&migrated(observed), observed);
-            let actions = step.actions.into_iter().map(|action| match action {
-                Action::OrphanSet { name, .. }
-                | Action::DeletePod { name, .. }
-                | Action::DeleteClaim { name, .. } => name,
-                other => panic!("{other:?}"),
-            });
-            actions.collect::<Vec<_>>()
-        };
-        let pods = ["demo-0", "demo-rcl-0"];
-        let claims = |in_group| {
-            [
-                ("data-demo-0", UID, true),
-                ("data-demo-rcl-0", UID, in_group),
-            ]
-        };
-        let both = ["demo", "demo-rcl"];
-        assert_eq!(
-            actions(&observed(&both, &pods, &claims(false))),
-            ["demo-rcl"]
-        );
-        assert_eq!(
-            actions(&observed(&["demo"], &pods, &claims(false))),
-            ["demo-rcl-0", "data-demo-rcl-0"]
-        );
-        assert!(actions(&observed(&both, &pods, &claims(true))).is_empty());
     }
 }

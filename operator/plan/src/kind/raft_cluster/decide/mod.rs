@@ -7,7 +7,6 @@ use jiff::Timestamp;
 use quorate_api::{MemberSummary, RaftCluster, RaftClusterMember, RaftClusterStatus};
 
 use super::constants::{ETCD_PORT, GROUP, RaftClusters};
-use super::legacy;
 use crate::group::{self, Group, LeaderView};
 use crate::pool::{self, Member, MemberSet, ObservedMembers, View, saturating};
 use crate::{Decision, Desired, Observed};
@@ -38,17 +37,14 @@ pub(super) fn decide(
             step,
             applies: true,
         },
-        None => pool::run_phases(&[&group], deleting, || {
-            group::phases(&group).and(legacy::remove_duplicates(resource, observed))
-        }),
+        None => pool::run_phases(&[&group], deleting, || group::phases(&group)),
     };
     let group = group.after(&result.step);
     status.group = group.record().cloned();
     report(resource, &[&group.view().observed_members], &mut status);
     let generation = resource.metadata.generation;
-    let degraded_event =
-        pool::update_status(&[&group], &result.step, generation, &mut status.common);
-    pool::build_decision(&[&group], result, status, degraded_event)
+    let health = pool::update_status(&[&group], &result.step, generation, &mut status.common);
+    pool::build_decision(&[&group], result, status, health)
 }
 
 /// Writes the leader's and the members' status.
