@@ -106,6 +106,44 @@ fn every_kind_keeps_its_pods_until_a_line_of_the_message_is_added() {
     }
 }
 
+#[test]
+fn every_kind_with_members_before_the_previous_release_restarts_together_on_its_claims() {
+    let claim_uids = |state: &InitialState| {
+        let claims = state.observed.claims.values();
+        Vec::from_iter(claims.map(|claim| claim.metadata.uid.clone()))
+    };
+    for &kind in quorate_plan::stateful_kinds() {
+        let (manifest, mut before) = released(kind);
+        let (held, _) = reconciled(kind, manifest, before.clone());
+        for response in before.observed.members.values_mut() {
+            response.status.as_mut().unwrap().version = "0.5.0".into();
+        }
+        let message = condition(&held, "Stalled")["message"].as_str().unwrap();
+        let mut next = held.clone();
+        next["metadata"]["generation"] = json!(2);
+        let spec = next["spec"].as_object_mut().unwrap();
+        spec.extend(lines(message, "Add `"));
+
+        let (mut next, state) = reconciled(kind, next, before.clone());
+        assert_eq!(pod_uids(&state), pod_uids(&before), "{kind:?}");
+        assert_eq!(templates(&state), templates(&before), "{kind:?}");
+        let degraded = condition(&next, "Degraded");
+        assert_eq!(degraded["reason"], "UnsupportedVersion", "{kind:?}");
+        let message = degraded["message"].as_str().unwrap();
+        let is_cache = kind.names().kind == "Cache";
+        assert_eq!(message.contains("loses its keys"), is_cache, "{message}");
+
+        next["metadata"]["annotations"] = json!({ quorate_plan::RESTART_TOGETHER: "true" });
+        let (next, state) = reconciled(kind, next, state);
+        let ready = condition(&next, "Ready");
+        assert_eq!(ready["reason"], "AsSpecified", "{kind:?}: {ready}");
+        assert_ne!(next["status"]["currentVersion"], "0.5.0", "{kind:?}");
+        let claims = claim_uids(&state);
+        let is_kept = claim_uids(&before).iter().all(|it| claims.contains(it));
+        assert!(is_kept, "{kind:?}");
+    }
+}
+
 /// Removes the mark that release 0.6.0 did not write.
 fn unmark<'a>(
     objects: impl Iterator<Item = &'a mut k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta>,
