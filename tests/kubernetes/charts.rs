@@ -72,6 +72,7 @@ pub fn check_charts_match_manifests(cluster: &Cluster) -> Result<()> {
 
     values_reach_their_objects(cluster, &operator)?;
     listed_namespaces_get_only_roles(cluster, &operator)?;
+    each_monitored_namespace_has_one_pod_monitor(cluster, &operator)?;
     let refused = [
         "namespaces={red},namespace=blue",
         "namespaces={red,red}",
@@ -91,6 +92,19 @@ pub fn check_charts_match_manifests(cluster: &Cluster) -> Result<()> {
         let is_rejected = !output.status.success() && printed.contains(name);
         ensure!(is_rejected, "{wrong}: {printed}");
     }
+    Ok(())
+}
+
+fn each_monitored_namespace_has_one_pod_monitor(cluster: &Cluster, chart: &str) -> Result<()> {
+    let values = format!("podMonitor.enabled=true,podMonitor.namespaces={{red,{SYSTEM}}}");
+    let text = run(cluster.helm(&template(chart, &values)))?;
+    let all: Vec<Value> = serde_saphyr::from_multiple(&text)?;
+    let monitors = all.iter().filter(|it| it["kind"] == "PodMonitor");
+    let found: Value = monitors
+        .map(|it| json!([it["metadata"]["namespace"], it["spec"]["namespaceSelector"]]))
+        .collect();
+    let expected = json!([[SYSTEM, { "matchNames": [SYSTEM] }], ["red", null]]);
+    ensure!(found == expected, "{found}");
     Ok(())
 }
 

@@ -20,6 +20,10 @@ const SECTIONS: [&str; 5] = [
     "## How to reproduce",
 ];
 
+/// The rule tests that are written by hand. They need the rules of `SCENARIO_RULES`.
+const OUTAGES: &str = include_str!("../testdata/outages.test.yaml");
+const SCENARIO_RULES: [&str; 2] = ["raft-cluster", "operator"];
+
 /// The SLOs of each kind's example, of resources with more features enabled, and of the operator.
 fn slos() -> BTreeMap<String, Slo> {
     let root = crate::root().unwrap();
@@ -61,7 +65,7 @@ fn promtool_rule_tests_pass() {
     for (name, slo) in slos() {
         let alerts: BTreeSet<_> = alerts(&slo).iter().map(|alert| alert.alert).collect();
         // Rule tests take seconds, and different thresholds produce the same alerts.
-        if seen.insert(alerts) {
+        if seen.insert(alerts) || SCENARIO_RULES.contains(&name.as_str()) {
             let mut files = slo::files(&slo, &name, "A test").unwrap();
             if !tests.is_empty() && std::env::var_os("QUORATE_SOAK").is_none() {
                 files[1].1 = without_long_windows(&files[1].1);
@@ -77,6 +81,7 @@ fn promtool_rule_tests_pass() {
     for (name, dashboard) in others.chain([("of-operator", monitoring::dashboard("A test"))]) {
         rules.push(write(&format!("{name}.panels.yaml"), &panels(&dashboard)));
     }
+    tests.push(write("outages.test.yaml", OUTAGES));
     promtool(&["check", "rules"], &rules);
     // promtool uses one core.
     std::thread::scope(|scope| {
@@ -115,6 +120,53 @@ fn panels(dashboard: &Dashboard) -> String {
     let rules: Vec<_> = rules.collect();
     assert!(!rules.is_empty());
     json!({ "groups": [{ "name": "panels", "rules": rules }] }).to_string()
+}
+
+#[test]
+fn the_alertmanager_configuration_names_only_alerts_that_exist() {
+    let text = fs::read_to_string(crate::root().unwrap().join("slo/alertmanager.yml")).unwrap();
+    let words = text.split(|c: char| !c.is_ascii_alphabetic());
+    let named: BTreeSet<_> = words.filter(|it| it.starts_with("Quorate")).collect();
+    assert!(named.contains("QuorateDown"));
+    let known = runbooks();
+    // `Quorate.+` matches all of them.
+    for name in named.into_iter().filter(|name| *name != "Quorate") {
+        assert!(known.contains_key(name), "{name}");
+    }
+}
+
+#[test]
+fn a_user_can_label_every_alert_but_replace_none_of_its_labels() {
+    let own_labels = |slo: &Slo| {
+        let tests = serde_json::to_value(slo.rule_tests("rules.yaml")).unwrap();
+        let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
+        let tests = list(&tests["tests"]).into_iter();
+        let checks = tests.flat_map(|test| list(&test["alert_rule_test"]));
+        let firing = checks.flat_map(|check| list(&check["exp_alerts"]));
+        let labels = firing.flat_map(|alert| alert["exp_labels"].as_object().unwrap().clone());
+        labels.map(|(name, _)| name).collect::<BTreeSet<_>>()
+    };
+    let taken: BTreeSet<_> = slos().values().flat_map(own_labels).collect();
+    assert!(taken.contains("pod"));
+    let root = crate::root().unwrap();
+    for kind in quorate_plan::kinds() {
+        let app = kind.kind_names().app;
+        let example = fs::read_to_string(root.join(format!("examples/{app}.yaml"))).unwrap();
+        let labelled = |name: &str| {
+            let mut documents: Vec<Value> = serde_saphyr::from_multiple(&example).unwrap();
+            let mut own = documents.iter_mut();
+            let resource = own.find(|it| it["kind"] == kind.names().kind).unwrap();
+            resource["spec"]["monitoring"]["alertLabels"] = json!({ name: "payments" });
+            slo_of(*kind, &resource.to_string())
+        };
+        for alert in alerts(&labelled("team").unwrap()) {
+            assert_eq!(alert.labels["team"], "payments", "{app}: {}", alert.alert);
+            assert!(!alert.expr.contains("payments"), "{app}: {}", alert.alert);
+        }
+        for name in &taken {
+            assert!(labelled(name).is_err(), "{app} accepts the label {name}");
+        }
+    }
 }
 
 #[test]
@@ -191,7 +243,8 @@ fn disk_alerts_fire_before_writes_stop_in_every_kind() {
         let alerts = alerts(&slo);
         let threshold = |wanted: &str| {
             let alert = alerts.iter().find(|alert| alert.alert == wanted)?;
-            alert.expr.rsplit(' ').next()?.parse::<u64>().ok()
+            let comparison = alert.expr.lines().next()?;
+            comparison.rsplit(' ').next()?.parse::<u64>().ok()
         };
         if let Some(reserve) = threshold("QuorateDiskFills") {
             assert!(reserve >= 64 << 20, "{name}");

@@ -60,10 +60,13 @@
 {{- end }}
 {{- end }}
 
-{{- /* The PodMonitor's namespaceSelector. Two releases must not scrape the same pods. */}}
+{{- /* The PodMonitor's namespaceSelector. No two monitors may scrape the same pods. */}}
 {{- define "quorate.monitoredNamespaces" }}
-{{- with include "quorate.watched" . | fromJsonArray }}
-{{- toJson (dict "matchNames" (uniq (prepend . $.Release.Namespace))) }}
+{{- $watched := include "quorate.watched" . | fromJsonArray }}
+{{- if .Values.podMonitor.namespaces }}
+{{- toJson (dict "matchNames" (list .Release.Namespace)) }}
+{{- else if $watched }}
+{{- toJson (dict "matchNames" (uniq (prepend $watched .Release.Namespace))) }}
 {{- else }}
 {{- toJson (dict "any" true) }}
 {{- end }}

@@ -90,7 +90,7 @@ macro_rules! custom_resource {
             /// The generated NetworkPolicy. By default it admits all clients, unless another policy isolates the pods, and does not restrict egress.
             #[serde(default, skip_serializing_if = "Option::is_none")]
             pub network_policy: Option<$crate::NetworkPolicy>,
-            /// Prometheus scrape settings.
+            /// Prometheus scrape settings and alert labels.
             #[serde(default)]
             pub monitoring: $crate::Monitoring,
             /// Service level objectives.

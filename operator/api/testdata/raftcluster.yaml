@@ -208,6 +208,17 @@
 - case: an objective of a class that is not counted
   spec: { slo: { classes: { batch: { withinMs: 250 } } } }
   error: slo.classes must be read or write
+- case: labels for alerts
+  spec: { monitoring: { alertLabels: { team: payments, slack_channel: "#on-call" } } }
+- case: an alert label with a name that Prometheus refuses
+  spec: { monitoring: { alertLabels: { example.com/team: payments } } }
+  error: the names in alertLabels must begin with a letter
+- case: an alert label that replaces the severity
+  spec: { monitoring: { alertLabels: { severity: none } } }
+  error: alertLabels must not replace the alerts' own labels
+- case: a template in an alert label
+  spec: { monitoring: { alertLabels: { team: "{{ $value }}" } } }
+  error: the values in alertLabels must be letters
 - case: an empty log filter
   spec: { logging: { filter: "" } }
   error: logging.filter must be levels by module

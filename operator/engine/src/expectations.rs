@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use jiff::Timestamp;
+use quorate_plan::slo::{PodCounts, ResourceState};
 use quorate_plan::{
     Action, AnyDesired, AnyStatus, Decision, Dependencies, Event, Object, Observed, StatusResponse,
 };
@@ -50,6 +51,9 @@ pub struct Expectations {
     /// When the issued certificate changes next.
     pub(crate) certificate_due: Option<Timestamp>,
     pub(crate) failures: Failures,
+    /// The pods of the last observation.
+    pub(crate) pods: Option<PodCounts>,
+    pub(crate) state: Option<ResourceState>,
 }
 
 impl Expectations {
@@ -59,6 +63,11 @@ impl Expectations {
             backoff: Some(Backoff::default()),
             ..Self::default()
         }
+    }
+
+    /// The resource's state as of the last status, also if that could not be written.
+    pub fn state(&self) -> Option<&ResourceState> {
+        self.state.as_ref()
     }
 
     /// Whether a reconcile would do nothing now, provided that it observed the same as the last one.

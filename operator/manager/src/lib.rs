@@ -37,6 +37,7 @@ mod pod_annotations;
 mod pod_failures;
 mod requests;
 mod required_objects;
+mod resource_metrics;
 mod settings;
 mod status;
 mod timeout;

@@ -7,7 +7,10 @@ use prometheus::{
 };
 use quorate_engine::Key;
 use quorate_plan::Refusal;
+use quorate_plan::slo::ResourceState;
 use quorate_telemetry::metrics::Registry;
+
+use crate::resource_metrics::ResourceMetrics;
 
 /// Every metric of the operator.
 #[derive(Clone, Debug)]
@@ -21,10 +24,9 @@ pub(crate) struct Metrics {
     requests: IntCounterVec,
     /// 1 while this operator holds the lease.
     is_leader: IntGauge,
-    /// One series per resource whose rollout awaits a decision.
-    pub rollouts: IntGaugeVec,
+    resources: ResourceMetrics,
     /// One series per resource whose scheduled chaos experiments are blocked.
-    pub chaos: IntGaugeVec,
+    chaos: IntGaugeVec,
     /// One series per namespace of `--namespaces`.
     pub denied_namespaces: IntGaugeVec,
 }
@@ -76,14 +78,7 @@ impl Metrics {
             "1 while this operator holds the leader election lease.",
         )?;
         registry.register(Box::new(is_leader.clone()))?;
-        let rollouts = IntGaugeVec::new(
-            Opts::new(
-                "quorate_operator_rollout_asks",
-                "1 for a resource whose rollout awaits a decision.",
-            ),
-            &["resource"],
-        )?;
-        registry.register(Box::new(rollouts.clone()))?;
+        let resources = ResourceMetrics::register(&registry)?;
         let chaos = IntGaugeVec::new(
             Opts::new(
                 "quorate_operator_chaos_refused",
@@ -115,7 +110,7 @@ impl Metrics {
             drift,
             requests,
             is_leader,
-            rollouts,
+            resources,
             chaos,
             denied_namespaces,
         })
@@ -159,15 +154,8 @@ impl Metrics {
             .inc();
     }
 
-    /// Records whether a resource's rollout awaits a decision.
-    pub fn set_awaiting_decision(&self, kind: &str, key: &Key, is_awaiting: bool) {
-        let resource = resource(kind, key);
-        if is_awaiting {
-            self.rollouts.with_label_values(&[&resource]).set(1);
-        } else {
-            // The series usually does not exist.
-            let _ = self.rollouts.remove_label_values(&[&resource]);
-        }
+    pub fn set_state(&self, kind: &str, key: &Key, state: ResourceState) {
+        self.resources.set(resource(kind, key), state);
     }
 
     /// Records what blocks a resource's scheduled experiments, if anything.
@@ -186,13 +174,20 @@ impl Metrics {
 
     /// Removes a resource's series.
     pub fn forget(&self, kind: &str, key: &Key) {
-        self.set_awaiting_decision(kind, key, false);
+        self.resources.remove(&resource(kind, key));
         self.set_chaos_refusal(kind, key, None);
+    }
+
+    /// Removes the series of all resources, which only the leader exports.
+    pub fn forget_all(&self) {
+        self.resources.clear();
+        self.chaos.reset();
     }
 
     /// In Prometheus' text format.
     pub fn text(&self) -> Result<String, prometheus::Error> {
-        TextEncoder::new().encode_to_string(&self.registry.gather())
+        let families = self.resources.while_current(|| self.registry.gather());
+        TextEncoder::new().encode_to_string(&families)
     }
 }
 

@@ -1,12 +1,13 @@
 //! The Prometheus alerts and the Grafana dashboard for the operator itself.
 
 use quorate_plan::slo::{
-    AlertCondition, AlertSpec, Dashboard, Panel, Section, Series, Severity, Slo,
+    ALL_RESOURCES, AlertCondition, AlertSpec, Dashboard, Panel, Section, Series, Severity, Slo,
+    status_section,
 };
 
 use crate::manifests::{NAME, NAMESPACE};
 
-/// Its alerts.
+/// Its own alerts, and those on the status of resources whose rules cannot raise them.
 pub fn slo() -> Slo {
     // Resources keep serving without the operator, so these alerts do not page.
     let alert_spec = |name, series, when, minutes, summary: &str| AlertSpec {
@@ -34,18 +35,8 @@ pub fn slo() -> Slo {
             15,
             "reconciles have been failing for 15 minutes. Check the operator's log and the resources' conditions",
         ),
-        AlertSpec {
-            by: &["resource"],
-            ..alert_spec(
-                "QuorateRolloutAsks",
-                Series::of("quorate_operator_rollout_asks"),
-                AlertCondition::Above(0),
-                1,
-                "a rollout is paused, inconclusive or rolled back, and needs a decision. The resource label names it",
-            )
-        },
     ];
-    Slo::of_deployment("Operator", NAMESPACE, NAME, alert_specs)
+    Slo::of_operator(NAMESPACE, NAME, alert_specs)
 }
 
 /// The operator's dashboard.
@@ -144,6 +135,7 @@ pub fn dashboard(description: &str) -> Dashboard {
     let sections = vec![
         Section::new("Reconciles", reconciles),
         Section::new("Changes", changes),
+        status_section(ALL_RESOURCES),
     ];
     Dashboard::new("operator", "operator", description, sections)
 }
@@ -154,6 +146,7 @@ mod tests {
 
     use super::*;
     use crate::metrics::Metrics;
+    use crate::resource_metrics::tests::state;
 
     #[test]
     fn every_queried_metric_is_exported() {
@@ -167,7 +160,7 @@ mod tests {
             namespace: "n".into(),
             name: "a".into(),
         };
-        metrics.set_awaiting_decision("Cache", &key, true);
+        metrics.set_state("Cache", &key, state("RolledBack"));
         let counted = metrics.text().unwrap();
         let documents = [
             serde_json::to_string(&dashboard("")).unwrap(),

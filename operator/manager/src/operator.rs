@@ -180,7 +180,7 @@ async fn lead(
             () = election.hold(alive) => None,
         };
         metrics.set_leader(false);
-        metrics.rollouts.reset();
+        metrics.forget_all();
         metrics.denied_namespaces.reset();
         if let Some(worked) = worked {
             worked?;
@@ -498,6 +498,9 @@ impl KindController {
         }
         host.end_reconcile();
         metrics.observe_reconcile(kind, result_label(&result), started_at.elapsed());
+        if let Some(state) = expectations.state() {
+            metrics.set_state(kind, &key, state.clone());
+        }
         match result {
             Ok(ReconcileOutcome::Gone) => {
                 metrics.forget(kind, &key);
@@ -511,9 +514,9 @@ impl KindController {
                 requeue_after,
                 refusals,
                 actions,
-                awaits_approval: needs_approval,
                 chaos_refused_by,
                 failure,
+                ..
             }) => {
                 // The engine retries it with backoff, and returns it from every reconcile meanwhile.
                 if let Some(failure) = failure.as_ref().filter(|_| failure != *logged) {
@@ -521,7 +524,6 @@ impl KindController {
                 }
                 *logged = failure;
                 (*failures, *delay) = (0, requeue_after);
-                metrics.set_awaiting_decision(kind, &key, needs_approval);
                 metrics.set_chaos_refusal(kind, &key, chaos_refused_by.as_deref());
                 for refused in refusals {
                     metrics.refused(kind, refused.refusal.name());

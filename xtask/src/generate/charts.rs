@@ -80,7 +80,7 @@ pub fn operator(objects: &[Value], kinds: Registry, notice: &str) -> Result<File
         };
     }
     // With the Prometheus Operator, both are needed.
-    let followed = document(&monitor(kinds))? + &link_runbooks(&document(&rules())?);
+    let followed = monitors(kinds)? + &link_runbooks(&rules()?);
     let files = [
         (
             "Chart.yaml",
@@ -277,8 +277,22 @@ fn check(deployment: &Value) -> Result<Value> {
     }))
 }
 
-/// One PodMonitor for the operator and all members, which serve metrics on their `health` port.
-fn monitor(kinds: Registry) -> Value {
+/// The release's PodMonitor, and one in each of `podMonitor.namespaces`.
+fn monitors(kinds: Registry) -> Result<String> {
+    const PLACEHOLDER: &str = "MONITORED_NAMESPACE";
+    let mut own = monitor(kinds, NAMESPACE);
+    own["spec"]["namespaceSelector"] = json!(helper("monitoredNamespaces"));
+    let listed = document(&monitor(kinds, PLACEHOLDER))?
+        .replace(PLACEHOLDER, "{{ quote . }}")
+        .replace(" .Values.", " $.Values.");
+    Ok(format!(
+        "{}{{{{- range without (.Values.podMonitor.namespaces | default list) .Release.Namespace }}}}\n{listed}{{{{- end }}}}\n",
+        document(&own)?
+    ))
+}
+
+/// A PodMonitor for the operator and all members, which serve metrics on their `health` port.
+fn monitor(kinds: Registry, namespace: &str) -> Value {
     let members = kinds
         .iter()
         .filter(|kind| kind.has_members())
@@ -286,9 +300,8 @@ fn monitor(kinds: Registry) -> Value {
     let pods: Vec<_> = std::iter::once(NAME).chain(members).collect();
     json!({
         "apiVersion": "monitoring.coreos.com/v1", "kind": "PodMonitor",
-        "metadata": { "name": "quorate", "namespace": NAMESPACE, "labels": settings::value("podMonitor.labels") },
+        "metadata": { "name": "quorate", "namespace": namespace, "labels": settings::value("podMonitor.labels") },
         "spec": {
-            "namespaceSelector": helper("monitoredNamespaces"),
             "selector": { "matchExpressions": [{ "key": "app.kubernetes.io/name", "operator": "In", "values": pods }] },
             "podMetricsEndpoints": [{
                 "port": "health",
@@ -301,11 +314,16 @@ fn monitor(kinds: Registry) -> Value {
     })
 }
 
-/// The operator's own alerts. It applies each resource's rules itself.
-fn rules() -> Value {
-    json!({
+/// The operator's alerts. It applies each resource's rules itself.
+fn rules() -> Result<String> {
+    // The summaries are Prometheus' templates, which Helm must pass on.
+    const PLACEHOLDER: &str = "OPENING_BRACES";
+    let rules = serde_json::to_string(&monitoring::slo().rules())?;
+    let spec: Value = serde_json::from_str(&rules.replace("{{", PLACEHOLDER))?;
+    let text = document(&json!({
         "apiVersion": "monitoring.coreos.com/v1", "kind": "PrometheusRule",
         "metadata": { "name": "quorate", "namespace": NAMESPACE, "labels": helper("ruleLabels") },
-        "spec": monitoring::slo().rules(),
-    })
+        "spec": spec,
+    }))?;
+    Ok(text.replace(PLACEHOLDER, "{{ `{{` }}"))
 }

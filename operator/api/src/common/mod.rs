@@ -1,5 +1,6 @@
 //! Spec and status types that all of Quorate's CRDs share.
 
+mod alert_labels;
 mod auth;
 mod backup;
 mod binding;
@@ -20,6 +21,7 @@ mod tls;
 mod topic_access;
 mod tracing;
 
+pub use alert_labels::AlertLabels;
 pub use auth::Auth;
 pub use backup::{
     Backup, BackupEntry, BackupOperation, BackupStatus, RESTORE_ONLY_AT_CREATION, RestoreFrom,

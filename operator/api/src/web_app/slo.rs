@@ -3,8 +3,8 @@
 use schemars::{JsonSchema, Schema};
 use serde::{Deserialize, Serialize};
 
-use crate::Share;
 use crate::rules::{Rule, attach};
+use crate::{AlertLabels, Share};
 
 const MONITORING_RULES: [Rule; 1] = [(
     "self.scrapeInterval.matches('^([1-9][0-9]?s|1[01][0-9]s|120s|[12]m)$')",
@@ -15,7 +15,7 @@ const SLO_RULES: [Rule; 1] = [(
     "slo.withinMs must be a bucket of OpenTelemetry's histogram: 5, 10, 25, 50, 75, 100, 250, 500, 750, 1000, 2500, 5000, 7500 or 10000",
 )];
 
-/// Where Prometheus scrapes the application.
+/// Where Prometheus scrapes the application, and the labels of its alerts.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[schemars(transform = |schema: &mut Schema| attach(schema, &MONITORING_RULES))]
@@ -32,6 +32,9 @@ pub struct Monitoring {
     #[schemars(range(min = 1, max = 65535))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<i32>,
+    /// Labels for all of the resource's alerts, by which Alertmanager can route them, such as `team: payments`.
+    #[serde(skip_serializing_if = "AlertLabels::is_empty")]
+    pub alert_labels: AlertLabels,
 }
 
 impl Default for Monitoring {
@@ -41,6 +44,7 @@ impl Default for Monitoring {
             scrape_interval: "30s".into(),
             path: "/metrics".into(),
             port: None,
+            alert_labels: AlertLabels::default(),
         }
     }
 }

@@ -5,6 +5,7 @@ use quorate_wire::RefusalCause;
 use super::burn_rate::prom_duration;
 use super::rules::{Alert, Severity, annotations};
 use super::series::{MetricTarget, Series};
+use super::status_alert::intended_downtime;
 
 const DAY: u32 = 24 * 60 * 60;
 /// The gauge of a member's lasting refusals, by cause.
@@ -154,7 +155,7 @@ impl AlertSpec {
             [] => format!("sum({of})"),
             by => format!("{function} by ({}) ({of})", by.join(", ")),
         };
-        let expr = match self.when {
+        let mut expr = match self.when {
             AlertCondition::Absent => format!("absent({series})"),
             AlertCondition::NoneAbove(max) => format!("absent({series} > {max})"),
             AlertCondition::Below(min) => format!("{} < {min}", each("min", &series)),
@@ -175,7 +176,11 @@ impl AlertSpec {
                 format!("count(count by ({label}) ({series})) > 1")
             }
         };
-        let mut labels = target.labels();
+        if self.severity == Severity::Page {
+            // Members that are only starting have no leader, or cannot be scraped.
+            expr = format!("{expr}\nunless on() {}", intended_downtime(target));
+        }
+        let mut labels = target.alert_labels();
         labels.extend([self.severity.label()]);
         let summary = format!("{}: {}", target.display_name(), self.summary);
         Alert {

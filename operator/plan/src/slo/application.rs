@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::burn_rate::decimal;
 use super::objective::Failures;
+use super::status_alert::Scope;
 use super::{
     AlertSpec, KindPanels, MetricTarget, Objective, RequestClass, RuleOptions, Series, Slo,
 };
@@ -48,6 +49,7 @@ impl Slo {
         };
         Self {
             target,
+            scope: Scope::Resource,
             spec,
             classes: Vec::from_iter(class),
             objectives,

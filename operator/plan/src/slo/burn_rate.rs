@@ -30,6 +30,13 @@ pub(super) const BURN_RATES: [BurnRate; 4] = [
     burn(10, 3 * DAY, 6 * HOUR, Severity::Ticket),
 ];
 
+/// The faster and the slower burn rate of a severity.
+pub(super) fn burn_rates(severity: Severity) -> [BurnRate; 2] {
+    let rates = BURN_RATES.into_iter();
+    let rates: Vec<_> = rates.filter(|burn| burn.severity == severity).collect();
+    rates.try_into().expect("each severity has two burn rates")
+}
+
 const fn burn(tenths: u32, long: u32, short: u32, severity: Severity) -> BurnRate {
     BurnRate {
         tenths,

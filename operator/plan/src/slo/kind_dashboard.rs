@@ -5,6 +5,7 @@ use super::class::RequestClass;
 use super::dashboard::{Dashboard, Panel, Section};
 use super::objective::{BUDGET, REQUESTS, TARGET, ratio};
 use super::series::{MetricTarget, format_series};
+use super::status_panels::status_section;
 
 const HOUR: u32 = 60 * 60;
 pub(super) const SLO_ALERTS: [&str; 2] = ["QuorateRequestsFail", "QuorateRequestsSlow"];
@@ -48,9 +49,11 @@ pub(super) fn dashboard(
 ) -> Dashboard {
     let kind = target.kind();
     let chosen = target.with_dashboard_variables();
+    let resource = format!("resource=\"{}\"", chosen.display_name());
     let sections = [slo(&chosen), requests(&chosen, classes, &own)]
         .into_iter()
         .chain(own.health)
+        .chain([status_section(&resource)])
         .map(|section| section.substitute("$pods", &chosen.matchers()));
     let kind_series = format_series(REQUESTS, &[("kind".to_owned(), kind.to_owned())].into());
     let in_namespace = format!("{REQUESTS}{{kind=\"{kind}\",namespace=\"$namespace\"}}");

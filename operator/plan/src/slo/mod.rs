@@ -14,9 +14,12 @@ mod kind_dashboard;
 mod object;
 mod objective;
 mod overview;
+mod resource_state;
 mod rule_test;
 mod rules;
 mod series;
+mod status_alert;
+mod status_panels;
 
 use std::collections::BTreeSet;
 
@@ -32,23 +35,27 @@ pub use kind_dashboard::KindPanels;
 pub use object::{RuleOptions, RulesFormat};
 pub use objective::{BUDGETS_BURNING, BUDGETS_LEFT};
 pub use overview::overviews;
+pub use resource_state::{Availability, PodCounts, ResourceState, WantedPods};
 pub use rule_test::RuleTestFile;
 pub use rules::{Alert, Labels, RUNBOOKS, Record, Rule, RuleGroup, Rules, Severity};
 pub use series::{REVISION, Series};
+pub use status_panels::{ALL_RESOURCES, status_section};
 
 use crate::Object;
 use crate::pool::Pool;
 pub(crate) use analysis_query::{AnalysisQuery, Bounds};
 pub(crate) use application::UserQueries;
-use burn_rate::BURN_RATES;
+use burn_rate::burn_rates;
 pub(crate) use counts::Count;
 pub(crate) use objective::Objective;
 use series::MetricTarget;
+use status_alert::{STATUS_ALERTS, Scope};
 
 /// A resource's SLOs, alerts and dashboard.
 #[derive(Clone, Debug)]
 pub struct Slo {
     target: MetricTarget,
+    scope: Scope,
     spec: api::Slo,
     classes: Vec<RequestClass>,
     objectives: Vec<Objective>,
@@ -90,10 +97,12 @@ impl Slo {
             metadata: first.owner.meta(first.owner.rules_name(), &first.name.name),
             options: RuleOptions::default(),
             target,
+            scope: Scope::Resource,
             alert_specs,
             panels,
             has_members: true,
         }
+        .with_alert_labels(&first.monitoring.alert_labels)
     }
 
     /// Adds the objectives of these indicators.
@@ -103,15 +112,17 @@ impl Slo {
         self
     }
 
-    /// For a Deployment that serves no clients, and so has only threshold alerts.
-    pub fn of_deployment(
-        kind: &str,
-        namespace: &str,
-        name: &str,
-        alert_specs: Vec<AlertSpec>,
-    ) -> Self {
+    /// Adds the user's labels to every alert.
+    pub(crate) fn with_alert_labels(mut self, labels: &api::AlertLabels) -> Self {
+        self.target = self.target.with_alert_labels(labels.0.clone());
+        self
+    }
+
+    /// For the operator's Deployment, which serves no clients and so has no objectives.
+    pub fn of_operator(namespace: &str, name: &str, alert_specs: Vec<AlertSpec>) -> Self {
         Self {
-            target: MetricTarget::of_deployment(kind, namespace, name),
+            target: MetricTarget::of_deployment("Operator", namespace, name),
+            scope: Scope::Operator,
             spec: api::Slo::default(),
             classes: Vec::new(),
             objectives: Vec::new(),
@@ -144,12 +155,18 @@ impl Slo {
         let budgets = budgets.map(|objective| objective.budget(self.spec.window_days));
         let alert_specs = self.alert_specs.iter();
         let alert_specs = alert_specs.map(|alert_spec| Rule::Alert(alert_spec.alert(&self.target)));
+        let status_alerts = STATUS_ALERTS.map(|it| Rule::Alert(it.alert(self.scope, &self.target)));
+        let down = (self.scope == Scope::Resource).then(|| status_alert::down(&self.target));
+        let downtimes = self.objectives.iter();
+        let downtimes = downtimes.filter_map(|objective| objective.downtime(&self.target));
+        let records = rates.chain(targets).chain(down).chain(downtimes);
         let hours = [
-            rates.map(Rule::Record).collect(),
-            targets.map(Rule::Record).collect(),
+            records.map(Rule::Record).collect(),
             self.ratios(&soon),
-            self.alerts(Severity::Page),
             alert_specs.collect(),
+            status_alerts.into(),
+            // Last, so that they resolve in the same evaluation as the alert of their cause.
+            self.alerts(Severity::Page),
         ];
         let days = [
             self.ratios(&(&late - &soon)),
@@ -184,6 +201,7 @@ impl Slo {
         rule_test::rule_tests(
             rules,
             &self.target,
+            self.scope,
             &self.spec,
             &self.objectives,
             &self.alert_specs,
@@ -216,9 +234,8 @@ impl Slo {
 
     fn alerts(&self, severity: Severity) -> Vec<Rule> {
         let alerts = self.objectives.iter();
-        let alerts = alerts.flat_map(|objective| objective.alerts(&self.spec, &self.target));
-        let alerts = alerts.filter(move |(burn, _)| burn.severity == severity);
-        alerts.map(|(_, alert)| Rule::Alert(alert)).collect()
+        let alerts = alerts.map(|objective| objective.alert(severity, &self.spec, &self.target));
+        alerts.map(Rule::Alert).collect()
     }
 }
 
@@ -240,8 +257,6 @@ pub(crate) fn objectives(pools: &[Pool], classes: &[RequestClass]) -> Vec<Object
 
 /// The windows, in seconds, of the alerts with this severity.
 fn windows(severity: Severity) -> BTreeSet<u32> {
-    let burn_rates = BURN_RATES.iter().filter(|burn| burn.severity == severity);
-    burn_rates
-        .flat_map(|burn| [burn.short, burn.long])
-        .collect()
+    let rates = burn_rates(severity).into_iter();
+    rates.flat_map(|burn| [burn.short, burn.long]).collect()
 }

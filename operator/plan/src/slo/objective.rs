@@ -2,13 +2,16 @@
 
 use quorate_api as api;
 
-use super::burn_rate::{BURN_RATES, BurnRate, SHORTEST_WINDOW, decimal, prom_duration};
+use super::burn_rate::{BurnRate, SHORTEST_WINDOW, burn_rates, decimal, prom_duration};
 use super::class::{Indicator, RequestClass};
-use super::rules::{Alert, Labels, Record, annotations};
+use super::rules::{Alert, Labels, Record, Severity, annotations};
 use super::series::{MetricTarget, Series, format_series};
+use super::status_alert::DOWN;
 
 pub(super) const REQUESTS: &str = "quorate:requests:rate5m";
 pub(super) const FAILURES: &str = "quorate:failures:rate5m";
+/// The share of the last five minutes in which the resource was down, less the share of failed requests.
+const DOWNTIME: &str = "quorate:downtime:ratio5m";
 pub(super) const BUDGET: &str = "quorate:budget_left:ratio";
 pub(super) const TARGET: &str = "quorate:slo_target:ratio";
 
@@ -127,13 +130,58 @@ impl Objective {
         ]
     }
 
+    /// Records [`DOWNTIME`] for an availability objective. Requests that reach no pod are not
+    /// counted, so the time stands in for them. Failures that were counted are not charged twice.
+    pub(super) fn downtime(&self, target: &MetricTarget) -> Option<Record> {
+        let down = format_series(DOWN, &target.labels());
+        let window = prom_duration(SHORTEST_WINDOW);
+        let failed = self.failed_share();
+        self.is_availability().then(|| Record {
+            record: DOWNTIME.into(),
+            expr: format!(
+                "max(avg_over_time({down}[{window}]))\n- (sum({failed}) or vector(0)) > 0"
+            ),
+            labels: self.labels.clone(),
+        })
+    }
+
+    pub(super) fn is_availability(&self) -> bool {
+        self.labels["objective"] == "availability"
+    }
+
+    /// The share of failed requests in the shortest window.
+    fn failed_share(&self) -> String {
+        let (requests, failures) = (self.recorded(REQUESTS), self.recorded(FAILURES));
+        format!("{failures} / ({requests} > 0)")
+    }
+
+    /// Adds the downtime in the range `time`, or the current one, to a share of failed requests.
+    /// Either may be absent.
+    fn with_downtime(&self, failed: String, time: Option<&str>) -> String {
+        if !self.is_availability() {
+            return failed;
+        }
+        let downtime = self.recorded(DOWNTIME);
+        // The failures have a sample for every evaluation, and the downtime only when there is some.
+        let failures = self.recorded(FAILURES);
+        let downtime = match time {
+            Some(time) => {
+                format!("sum_over_time({downtime}[{time}]) / count_over_time({failures}[{time}])")
+            }
+            None => downtime,
+        };
+        // The inner sum drops the labels, so `or` keeps both sides.
+        format!("clamp_max(sum({failed}\nor sum({downtime})), 1)")
+    }
+
     /// The error ratio over a window. It is a ratio of sums, so that quiet hours weigh little.
     pub(super) fn ratio(&self, seconds: u32) -> Record {
         let (requests, failures) = (self.recorded(REQUESTS), self.recorded(FAILURES));
         let expr = if seconds == SHORTEST_WINDOW {
-            format!("{failures} / ({requests} > 0)")
+            self.with_downtime(self.failed_share(), None)
         } else {
-            over(&requests, &failures, &prom_duration(seconds))
+            let time = prom_duration(seconds);
+            self.with_downtime(over(&requests, &failures, &time), Some(&time))
         };
         Record {
             record: ratio(seconds),
@@ -155,48 +203,72 @@ impl Objective {
     /// The remaining error budget: 1 at first, negative when overspent.
     pub(super) fn budget(&self, days: i64) -> Record {
         let (requests, failures) = (self.recorded(REQUESTS), self.recorded(FAILURES));
-        let failed = over(&requests, &failures, &format!("{days}d"));
+        let time = format!("{days}d");
+        let failed = format!("{} or 0 * {requests}", over(&requests, &failures, &time));
+        let failed = self.with_downtime(failed, Some(&time));
         let may_fail = decimal(self.allowed_failures.into(), 5);
         Record {
             record: BUDGET.into(),
-            expr: format!("1 - ({failed} or 0 * {requests}) / {may_fail}"),
+            expr: format!("1 - ({failed}) / {may_fail}"),
             labels: self.labels.clone(),
         }
     }
 
-    /// The alert for one burn rate.
-    pub(super) fn alert(&self, burn: BurnRate, slo: &api::Slo, target: &MetricTarget) -> Alert {
-        let share = burn.error_ratio(self.allowed_failures);
-        let above = |seconds| format!("{} > {share}", self.recorded(&ratio(seconds)));
-        let failed = self.failures_by(&|series| series.increase(burn.long, target));
-        let (days, min_failures) = (slo.window_days, slo.min_failures);
+    /// Its alert of one severity, which fires at either of that severity's burn rates.
+    pub(super) fn alert(&self, severity: Severity, slo: &api::Slo, target: &MetricTarget) -> Alert {
+        let [fast, slow] = burn_rates(severity);
+        let burns = |burn: BurnRate| {
+            let failed = self.failures_by(&|series| series.increase(burn.long, target));
+            format!(
+                "({}\nand {}\nand on() {failed} >= {})",
+                self.exceeds(burn, burn.long),
+                self.exceeds(burn, burn.short),
+                slo.min_failures
+            )
+        };
+        let mut expr = format!("{}\nor {}", burns(fast), burns(slow));
+        if severity == Severity::Page {
+            expr = format!("({expr})\nunless on() {}", self.aftermath(slow, target));
+        }
+        let days = slo.window_days;
         let summary = format!(
             "{}: {}. At this rate, the {days}-day error budget lasts at most {}",
             target.display_name(),
             self.violation,
-            burn.time_to_exhaustion(days)
+            slow.time_to_exhaustion(days)
         );
-        let mut labels = self.labels.clone();
-        labels.extend([
-            burn.severity.label(),
-            ("window".into(), prom_duration(burn.long)),
-        ]);
+        let mut labels = target.alert_labels();
+        labels.extend(self.labels.clone());
+        labels.extend([severity.label()]);
         Alert {
             alert: self.alert,
-            expr: format!(
-                "{}\nand {}\nand on() {failed} >= {min_failures}",
-                above(burn.long),
-                above(burn.short)
-            ),
+            expr,
             lasting: None,
             labels,
             annotations: annotations(self.alert, summary),
         }
     }
 
-    /// Its alerts, fastest burn rate first.
-    pub(super) fn alerts(&self, slo: &api::Slo, target: &MetricTarget) -> [(BurnRate, Alert); 4] {
-        BURN_RATES.map(|burn| (burn, self.alert(burn, slo, target)))
+    /// A query that has a result if the error ratio over a window is above this burn rate.
+    fn exceeds(&self, burn: BurnRate, seconds: u32) -> String {
+        let share = burn.error_ratio(self.allowed_failures);
+        format!("{} > {share}", self.recorded(&ratio(seconds)))
+    }
+
+    /// A query that has a result while the short windows still hold an outage whose own page has
+    /// resolved. That page no longer inhibits this one, which would be a second for the same outage.
+    fn aftermath(&self, slow: BurnRate, target: &MetricTarget) -> String {
+        let cause = target.firing("severity=\"page\",objective=\"\"");
+        let within = |seconds: u32| {
+            let time = prom_duration(seconds + 60);
+            format!("max_over_time({cause}[{time}])")
+        };
+        format!(
+            "(({}\n  or on() ({}\n    unless on() {}))\n  unless on() {cause})",
+            within(SHORTEST_WINDOW),
+            within(SHORTEST_WINDOW + slow.short),
+            self.exceeds(slow, SHORTEST_WINDOW)
+        )
     }
 
     /// The selector of one of its recorded series.

@@ -4,6 +4,7 @@ use super::burn_rate::{BURN_RATES, prom_duration};
 use super::dashboard::{Dashboard, Panel, Section};
 use super::kind_dashboard::SLO_ALERTS;
 use super::objective::{BUDGET, BUDGETS_LEFT, FAILURES, REQUESTS, TARGET, ratio};
+use super::status_panels::{ALL_RESOURCES, status_section};
 
 /// Series per chart. More are unreadable.
 const MAX_SERIES: u32 = 20;
@@ -92,6 +93,7 @@ fn resources() -> Vec<Section> {
     ];
     vec![
         Section::new("SLO and error budget", slo),
+        status_section(ALL_RESOURCES),
         Section::new("Requests and members", traffic),
     ]
 }

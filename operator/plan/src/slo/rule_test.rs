@@ -5,10 +5,11 @@ use quorate_api as api;
 use serde::Serialize;
 
 use super::alert_spec::{AlertCondition, AlertSpec, PREDICTION_SECONDS};
-use super::burn_rate::{BURN_RATES, BurnRate, SHORTEST_WINDOW, decimal, prom_duration};
+use super::burn_rate::{BURN_RATES, BurnRate, SHORTEST_WINDOW, burn_rates, decimal, prom_duration};
 use super::objective::{BUDGET, Failures, Objective, ratio};
-use super::rules::{Alert, Labels};
+use super::rules::{Alert, Labels, Severity};
 use super::series::{MetricTarget, Series, format_series};
+use super::status_alert::{AVAILABILITY, STATUS_ALERTS, Scope};
 
 /// The evaluation interval in minutes. Every check is at a multiple of it.
 const STEP: u32 = 5;
@@ -83,6 +84,7 @@ type Minute = (u64, u64);
 pub(super) fn rule_tests(
     rules: &str,
     target: &MetricTarget,
+    scope: Scope,
     slo: &api::Slo,
     objectives: &[Objective],
     specs: &[AlertSpec],
@@ -108,6 +110,7 @@ pub(super) fn rule_tests(
         tests: objective_tests
             .chain(budget_tests)
             .chain(alert_tests)
+            .chain([of_status(scope, target, objectives)])
             .collect(),
     }
 }
@@ -265,11 +268,14 @@ fn checks(
                 .filter(|objective| objective.alert == *name);
             let firing = named.flat_map(|objective| {
                 let past = minutes(past, objective.allowed_failures);
-                let alerts = objective.alerts(slo, target).into_iter();
-                let firing = alerts.filter(move |(burn, _)| {
-                    should_fire(*burn, objective.allowed_failures, slo, &past)
+                let severities = [Severity::Page, Severity::Ticket].into_iter();
+                let firing = severities.filter(move |severity| {
+                    let mut rates = burn_rates(*severity).into_iter();
+                    rates.any(|burn| should_fire(burn, objective.allowed_failures, slo, &past))
                 });
-                firing.map(|(_, alert)| Expected::of(alert, &objective.labels))
+                firing.map(move |severity| {
+                    Expected::of(objective.alert(severity, slo, target), &objective.labels)
+                })
             });
             checks.push(AlertTest {
                 eval_time: prom_duration(end * 60),
@@ -382,6 +388,66 @@ fn of_alert(spec: &AlertSpec, target: &MetricTarget) -> RuleTest {
         input_series,
         alert_rule_test: checks.collect(),
         promql_expr_test: Vec::new(),
+    }
+}
+
+/// Tests the alerts on the operator's series, and that an outage without requests spends the budget.
+fn of_status(scope: Scope, target: &MetricTarget, objectives: &[Objective]) -> RuleTest {
+    const MINUTES: u32 = 4 * STEP;
+    let resource = match scope {
+        Scope::Resource => target.display_name(),
+        Scope::Operator => "Example default/demo".to_owned(),
+    };
+    let input = |metric: &str, labels: &str, values: String| {
+        let (series, _) = Series::of(metric).example(target, &[]);
+        let series = series.trim_end_matches('}');
+        Input {
+            series: format!("{series},resource=\"{resource}\",reason=\"Cause\"{labels}}}"),
+            values,
+        }
+    };
+    let serving = format!("_x{} 1x{STEP}", MINUTES + 1);
+    let mut input_series = vec![input(AVAILABILITY, ",state=\"Serving\"", serving)];
+    let mut alert_rule_test = Vec::new();
+    for spec in &STATUS_ALERTS {
+        input_series.push(input(
+            spec.metric,
+            spec.labels,
+            format!("1x{MINUTES} stale"),
+        ));
+        let own = Labels::from([("resource".to_owned(), resource.clone())]);
+        let mut firing = Expected::of(spec.alert(scope, target), &own);
+        let summary = spec.summary(&resource, " (Cause)");
+        firing.exp_annotations.insert("summary".into(), summary);
+        for minutes in (0..=MINUTES + STEP).step_by(STEP as usize) {
+            let should_fire = minutes * 60 >= spec.seconds && minutes <= MINUTES;
+            alert_rule_test.push(AlertTest {
+                eval_time: prom_duration(minutes * 60),
+                alertname: spec.name,
+                exp_alerts: Vec::from_iter(should_fire.then(|| firing.clone())),
+            });
+        }
+    }
+    let availability = objectives.iter().filter(|it| it.is_availability());
+    let spent = availability.map(|objective| ExprTest {
+        expr: format!(
+            "round((1 - {}) * {})",
+            objective.recorded(BUDGET),
+            objective.allowed_failures
+        ),
+        eval_time: prom_duration(MINUTES * 60),
+        // It has been down all the time, which counts as 100,000 of 100,000 requests.
+        exp_samples: [Sample {
+            labels: format_series("", &objective.labels),
+            value: 100_000,
+        }],
+    });
+    RuleTest {
+        name: "the operator reports an outage and every other problem".to_owned(),
+        interval: prom_duration(60),
+        input_series,
+        alert_rule_test,
+        promql_expr_test: spent.collect(),
     }
 }
 

@@ -132,6 +132,8 @@ pub(super) struct MetricTarget {
     example_suffix: &'static str,
     /// Further label matchers, starting with a comma.
     extra_matchers: String,
+    /// The labels that the user has chosen for its alerts.
+    user_labels: Labels,
 }
 
 impl MetricTarget {
@@ -148,6 +150,7 @@ impl MetricTarget {
             pod_pattern: "-[0-9]+",
             example_suffix: "-0",
             extra_matchers: String::new(),
+            user_labels: Labels::new(),
         }
     }
 
@@ -162,6 +165,7 @@ impl MetricTarget {
             pod_pattern: "-.+",
             example_suffix: "-7d9f-x2x4z",
             extra_matchers: String::new(),
+            user_labels: Labels::new(),
         }
     }
 
@@ -171,6 +175,14 @@ impl MetricTarget {
             pod_pattern: "-([a-z0-9]{4,10}-[a-z0-9]{5}|[0-9]+)",
             example_suffix: "-7d9f6b8c5d-x2x4z",
             ..Self::of(owner, [owner.base_name().as_str()].into_iter())
+        }
+    }
+
+    /// Adds the user's labels to its alerts. They appear in no expression.
+    pub fn with_alert_labels(self, user_labels: Labels) -> Self {
+        Self {
+            user_labels,
+            ..self
         }
     }
 
@@ -236,6 +248,21 @@ impl MetricTarget {
         ]
         .map(|(label, value)| (label.to_owned(), value.clone()))
         .into()
+    }
+
+    /// The labels of all its alerts.
+    pub fn alert_labels(&self) -> Labels {
+        let mut labels = self.user_labels.clone();
+        labels.extend(self.labels());
+        labels.insert("resource".into(), self.display_name());
+        labels
+    }
+
+    /// The selector of its firing alerts that also have these matchers.
+    pub fn firing(&self, matchers: &str) -> String {
+        let own = format_series("ALERTS", &self.labels());
+        let own = own.trim_end_matches('}');
+        format!("{own},alertstate=\"firing\",{matchers}}}")
     }
 
     /// Its name in messages, such as `RaftCluster default/demo`.

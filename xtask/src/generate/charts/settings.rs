@@ -245,15 +245,16 @@ pub fn settings() -> Vec<Setting> {
         ),
         setting(
             "podMonitor",
-            "For the Prometheus operator: the metrics of the operator and of all members, and the operator's alerts. The labels also go on every PrometheusRule.",
+            "For the Prometheus operator: the metrics of the operator and of all members, and the operator's alerts. The labels also go on every PrometheusRule. If Prometheus ignores namespace selectors, as on OpenShift, list the namespaces of your resources: each gets its own PodMonitor.",
             &[],
             json!({
                 "type": "object", "additionalProperties": false,
                 "properties": {
                     "enabled": { "type": "boolean" },
                     "labels": { "type": "object", "additionalProperties": { "type": "string" } },
+                    "namespaces": { "type": "array", "uniqueItems": true, "items": { "type": "string", "minLength": 1 } },
                 },
-                "default": { "enabled": false, "labels": {} },
+                "default": { "enabled": false, "labels": {}, "namespaces": [] },
             }),
         ),
         setting(

@@ -45,7 +45,10 @@ pub(super) fn slo(app: &ValidWebApp) -> Slo {
         min_failures: own.min_failures,
     };
     let class = (app.monitoring().is_some() || queries.is_some()).then_some(class);
+    // The alerts on its status fire also if it is not scraped.
+    let labels = app.spec.monitoring.clone().unwrap_or_default().alert_labels;
     Slo::of_application(&app.owner, spec, class, queries, alerts(app), panels)
+        .with_alert_labels(&labels)
 }
 
 fn alerts(app: &ValidWebApp) -> Vec<AlertSpec> {
