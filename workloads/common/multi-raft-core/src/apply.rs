@@ -309,6 +309,10 @@ mod tests {
             Ok(0)
         }
 
+        fn min_level(&self) -> u32 {
+            crate::FIRST_LEVEL
+        }
+
         fn needs_space(&self, _: &Bytes) -> bool {
             true
         }

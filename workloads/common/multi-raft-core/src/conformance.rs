@@ -159,6 +159,10 @@ mod tests {
             Ok(command)
         }
 
+        fn min_level(&self) -> u32 {
+            crate::FIRST_LEVEL
+        }
+
         fn needs_space(&self, _: &Bytes) -> bool {
             true
         }

@@ -32,13 +32,11 @@ pub trait StateMachine: Debug + Send + Sync + 'static {
     /// holds linearizable reads. A [`crate::metadata::Controller`] never sees a lower level, and
     /// learns of no leader until then.
     ///
-    /// A kind that states a minimum needs no level check up to it in code that proposes or serves.
+    /// Code that proposes or serves therefore needs no check of a level up to the minimum.
     /// [`Self::apply`] keeps its checks of [`Txn::level`], because it replays older entries, and
     /// state that was stored at a lower level must stay readable. The minimum must not exceed
     /// [`crate::Config::feature_level`].
-    fn min_level(&self) -> u32 {
-        crate::FIRST_LEVEL
-    }
+    fn min_level(&self) -> u32;
 
     /// Whether the command is refused while free space is below the reserve. Commands that free
     /// space, end accepted work, take a backup or keep leases alive must pass.

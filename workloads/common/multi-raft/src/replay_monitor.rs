@@ -192,6 +192,10 @@ mod tests {
             unreachable!()
         }
 
+        fn min_level(&self) -> u32 {
+            quorate_multi_raft_core::FIRST_LEVEL
+        }
+
         fn needs_space(&self, _: &Bytes) -> bool {
             unreachable!()
         }

@@ -57,6 +57,10 @@ impl StateMachine for Map {
         Ok(if command.starts_with(b"gated") { 2 } else { 0 })
     }
 
+    fn min_level(&self) -> u32 {
+        quorate_multi_raft_core::FIRST_LEVEL
+    }
+
     fn needs_space(&self, _: &Bytes) -> bool {
         true
     }
