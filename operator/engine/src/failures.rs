@@ -11,7 +11,7 @@ use quorate_api::{ConditionType, condition};
 use quorate_plan::Event;
 use serde_json::Value;
 
-use crate::failure_conditions::stored_conditions;
+use crate::failure_causes::stored_conditions;
 use crate::host::HostError;
 
 /// How long an operation must keep failing before it is reported, unless it was denied.

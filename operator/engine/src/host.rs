@@ -63,14 +63,6 @@ pub enum HostError {
 }
 
 impl HostError {
-    /// The values of [`HostError::reason`].
-    pub const REASONS: [Reason; 4] = [
-        Reason::FOREIGN_OBJECT,
-        Reason::REQUEST_DENIED,
-        Reason::MEMBER_REFUSED,
-        Reason::REQUEST_FAILED,
-    ];
-
     /// The reason of the conditions and events that report this error.
     pub fn reason(&self) -> Reason {
         match self {

@@ -8,7 +8,7 @@ mod bindings;
 mod certificate;
 mod executor;
 mod expectations;
-mod failure_conditions;
+mod failure_causes;
 mod failures;
 mod host;
 mod member_change;

@@ -3,14 +3,15 @@
 
 use std::time::Duration;
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use quorate_api::UNOBSERVED_GENERATION;
 use quorate_plan::{
-    AnyDesired, AnyKind, AnyStatus, Decision, Env, Event, Reason, Refused, Rejected,
+    AnyDesired, AnyKind, AnyStatus, Decision, Env, Event, Health, Reason, Refused, Rejected,
 };
 use serde_json::{Value, json};
 
 use crate::executor::{Executor, attempt};
-use crate::failure_conditions::{self, stored_conditions};
+use crate::failure_causes::{self, stored_conditions};
 use crate::failures::Operation;
 use crate::prerequisites::Prerequisite;
 use crate::volatile::is_equivalent;
@@ -169,12 +170,14 @@ async fn run<H: Host>(
     let is_idle = decision.is_idle();
     let mut status = decision.status;
     let selector = status.common().selector.clone();
-    desired.finish_status(&objects, status.common());
+    let mut health = decision.health;
+    desired.finish_status(&objects, status.common(), &mut health);
     if !executor.has(&[Prerequisite::AllObjects]) {
         // Hosts take the selector to mean that every object has existed.
         status.common().selector = selector;
     }
-    report_failures(executor, &seen.resource, Some(&mut *status)).await;
+    end_writes(executor, &seen.resource).await;
+    write_conditions(executor, health, &mut status.common().conditions);
     let is_current = write_status_if_due(
         executor.host,
         executor.expectations,
@@ -265,20 +268,22 @@ async fn decide<H: Host>(
     decision
 }
 
-/// Ends the writes of a reconcile, and reports their failures.
-async fn report_failures<H: Host>(
-    executor: &mut Executor<'_, H>,
-    resource: &Value,
-    status: Option<&mut (dyn AnyStatus + 'static)>,
-) {
+/// Ends the writes of a reconcile, and emits the events of their failures.
+async fn end_writes<H: Host>(executor: &mut Executor<'_, H>, resource: &Value) {
     executor.retry_event().await;
     let now = executor.host.now();
-    let failures = &mut executor.expectations.failures;
-    failures.end_reconcile(resource, now);
-    if let Some(status) = status {
-        failure_conditions::report(failures, resource, &mut status.common().conditions, now);
-    }
+    executor.expectations.failures.end_reconcile(resource, now);
     executor.emit_failure_events().await;
+}
+
+/// Writes the conditions that are stored: those of `health` with the failed operations.
+fn write_conditions<H>(
+    executor: &Executor<'_, H>,
+    mut health: Health,
+    conditions: &mut Vec<Condition>,
+) {
+    failure_causes::add(&executor.expectations.failures, &mut health);
+    health.write(conditions);
 }
 
 /// Reports why reconciles do not get to their end. The rest of the stored status stays.
@@ -288,8 +293,9 @@ async fn report_abort<H: Host>(executor: &mut Executor<'_, H>, key: &Key) -> Res
     };
     executor.emit_failure_events().await;
     let mut conditions = stored_conditions(&resource);
-    let failures = &executor.expectations.failures;
-    failure_conditions::report(failures, &resource, &mut conditions, executor.host.now());
+    let generation = resource["metadata"]["generation"].as_i64();
+    let health = Health::new(&conditions, generation, executor.host.now());
+    write_conditions(executor, health, &mut conditions);
     let mut status = resource["status"].clone();
     if status.is_null() {
         status["observedGeneration"] = json!(UNOBSERVED_GENERATION);
@@ -344,7 +350,7 @@ async fn reject<H: Host>(
         Rejected::Schema(_) => None,
     };
     let mut is_overlapping = Ok(false);
-    if let Some(status) = &mut status {
+    if let Some((status, _)) = &mut status {
         maintenance.report_reset(status.common());
         is_overlapping = attempt!(
             executor,
@@ -355,8 +361,14 @@ async fn reject<H: Host>(
     }
     executor.emit_new_events(&events).await;
     executor.expectations.set_ongoing_events(events);
-    report_failures(executor, resource, status.as_deref_mut()).await;
-    let mut status = status.map_or_else(|| resource["status"].clone(), |status| status.json());
+    end_writes(executor, resource).await;
+    let mut status = match status {
+        Some((mut status, health)) => {
+            write_conditions(executor, health, &mut status.common().conditions);
+            status.json()
+        }
+        None => resource["status"].clone(),
+    };
     if let Some(backup) = &maintenance.backup {
         status["backup"] = json!(backup);
     }

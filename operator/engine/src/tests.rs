@@ -11,9 +11,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use quorate_api::Status;
 use quorate_plan::slo::Slo;
 use quorate_plan::{
-    Action, AnyDesired, AnyKind, AnyStatus, Applied, Decision, Env, Event, Invalid, KindNames,
-    Names, Object, Objects, Observed, Prepared, Reason, Refusal, Rejected, Stage, StatusResponse,
-    Voters, kinds,
+    Action, AnyDesired, AnyKind, AnyStatus, Applied, Decision, Env, Event, Health, Invalid,
+    KindNames, Names, Object, Objects, Observed, Prepared, Reason, Refusal, Rejected, Stage,
+    StatusResponse, Voters, kinds,
 };
 use quorate_wire::MemberStatus;
 use serde_json::{Value, json};
@@ -82,7 +82,7 @@ impl AnyKind for Deletes {
         _: &[Invalid],
         _: &Observed,
         _: Timestamp,
-    ) -> Option<Box<dyn AnyStatus>> {
+    ) -> Option<(Box<dyn AnyStatus>, Health)> {
         None
     }
 
@@ -157,6 +157,7 @@ impl AnyDesired for Deletes {
         Decision {
             wait_limit: quorate_plan::WaitLimit::Short,
             remaining_work: None,
+            health: Health::new(&[], None, now),
             stage: None,
             actions: Vec::from_iter(is_due.then_some(action)),
             analysis: None,
@@ -182,7 +183,7 @@ impl AnyDesired for Deletes {
         unreachable!("it is not watched")
     }
 
-    fn finish_status(&self, _: &Objects<Applied>, _: &mut Status) {}
+    fn finish_status(&self, _: &Objects<Applied>, _: &mut Status, _: &mut Health) {}
 }
 
 /// A host that records its calls in order, and returns `action_result` for every action.

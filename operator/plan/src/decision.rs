@@ -8,7 +8,7 @@ use sha2::{Digest, Sha256};
 
 use crate::digest::short;
 use crate::reason::Reason;
-use crate::{Action, AnalysisRun, Refusal, Stage, WaitLimit};
+use crate::{Action, AnalysisRun, Health, Refusal, Stage, WaitLimit};
 
 /// The requeue delay when idle. Members must be polled, because no watch reports a lost disk or a new leader.
 pub(crate) const IDLE_REQUEUE_DELAY: Duration = Duration::from_secs(5);
@@ -28,6 +28,8 @@ pub struct Decision<S> {
     pub events: Vec<Event>,
     /// The status derived from the observation. Fields that depend on applied objects are added later.
     pub status: S,
+    /// What the conditions are written from. A kind's own decision has not written them yet.
+    pub health: Health,
     /// The requeue delay.
     pub requeue_after: Duration,
     /// How long a resource that is not Ready may go without progress.
@@ -99,6 +101,7 @@ impl<S> Decision<S> {
             refusals: self.refusals,
             events: self.events,
             status: status(self.status),
+            health: self.health,
             requeue_after: self.requeue_after,
             wait_limit: self.wait_limit,
             remaining_work: self.remaining_work,

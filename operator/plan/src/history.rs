@@ -1,6 +1,6 @@
 //! Revision history for `quorate rollout undo`: the last spec that was Ready, and the revision before it.
 
-use quorate_api::{ConditionType, Status, condition};
+use quorate_api::Status;
 use serde_json::{Map, Value};
 
 /// Spec fields that belong to no revision, so that an undo keeps them: size, storage, policies, and what members reload
@@ -45,13 +45,12 @@ const UNVERSIONED: [&str; 36] = [
 ];
 
 /// Records the spec once it is applied, for maintenance, and once the resource is Ready, for a rollback.
-pub(crate) fn record_spec(spec: &Value, is_applied: bool, status: &mut Status) {
+pub(crate) fn record_spec(spec: &Value, is_applied: bool, is_ready: bool, status: &mut Status) {
     // A paused resource may be Ready with a spec that it does not run.
     if status.applied_spec.is_none() {
         status.applied_spec.clone_from(&status.stable_spec);
     }
-    let ready = condition(&status.conditions, ConditionType::Ready);
-    if ready.is_some_and(|ready| ready.status == "True") {
+    if is_ready {
         record(spec, status);
     }
     if is_applied {

@@ -4,13 +4,12 @@
 //! Repairs, backups, certificates and bindings go on. No member restarts for a change: the pod
 //! templates stay the live ones, even if this operator would build others from the same spec.
 
-use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use quorate_api::{ConditionType, Status, condition, remove_condition, set_condition};
+use quorate_api::{ConditionType, Status};
 use serde_json::Value;
 
+use crate::health::{Health, Rank, Readiness};
 use crate::lost_status::{DEFAULTS, is_marked};
-use crate::pool::{Pool, ReasonMessage};
+use crate::pool::Pool;
 use crate::{Event, Invalid, Object, Objects, Observed, Prepared, Reason, TEMPLATE_DIGEST, impact};
 
 /// Why a resource is held.
@@ -30,44 +29,22 @@ impl Hold {
         Self { message }
     }
 
-    /// The cause for `Degraded`.
-    pub fn warning(&self) -> ReasonMessage {
-        (Reason::CONSENT_REQUIRED, self.message.clone())
-    }
-
-    /// Reports the hold in a decided status. Returns an event if `stored` does not have it yet.
-    pub fn report(&self, status: &mut Status, stored: &Status, now: Timestamp) -> Option<Event> {
+    /// Reports the hold. Returns an event if the stored status does not have it yet.
+    pub fn report(&self, health: &mut Health) -> Option<Event> {
         let reason = Reason::CONSENT_REQUIRED;
-        // An interrupted rollout or rollback continues from here.
-        status.rollout.clone_from(&stored.rollout);
-        let mut conditions = status.conditions.iter_mut();
-        let type_ = ConditionType::Ready;
-        if let Some(ready) = conditions.find(|it| it.type_ == type_.as_ref() && it.status == "True")
-        {
-            ready.reason = reason.name().into();
+        if let Readiness::Ready(summary) = &mut health.readiness {
+            summary.0 = reason;
         }
+        let cause = (reason, self.message.clone());
+        health.add(Rank::Warning, [cause.clone()]);
         // Without `Stalled`, deployment tools would take `Ready` to mean that the spec was applied.
-        let type_ = ConditionType::Stalled;
-        let before = condition(&stored.conditions, type_);
-        remove_condition(&mut status.conditions, type_);
-        // The decision has dropped the stored condition, and with it the time of the transition.
-        status.conditions.extend(before.cloned());
-        set_condition(
-            &mut status.conditions,
-            type_,
-            true,
-            reason.name(),
-            &self.message,
-            status.observed_generation,
-            Time(now),
-        );
-        before
-            .is_none_or(|it| it.message != self.message)
-            .then(|| Event {
-                warning: true,
-                reason,
-                message: self.message.clone(),
-            })
+        health.stalled = Some(cause);
+        let is_known = health.was_reported(ConditionType::Stalled, &self.message);
+        (!is_known).then(|| Event {
+            warning: true,
+            reason,
+            message: self.message.clone(),
+        })
     }
 }
 

@@ -20,7 +20,6 @@ use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::CustomResourceExt;
 use kube::core::object::{HasSpec, HasStatus};
 use kube::core::{ObjectMeta, Resource};
@@ -36,6 +35,7 @@ use crate::common::claim_owner::restore_adoption;
 use crate::common::names::set_name;
 use crate::common::rules::Rules;
 use crate::defaults;
+use crate::health::{Health, Rank};
 use crate::history;
 use crate::hold::{self, Hold};
 use crate::impact::{self, Impact};
@@ -57,8 +57,8 @@ use crate::tls_transition::{self, TlsState, Transition};
 use crate::wait;
 use crate::warnings;
 use crate::{
-    Applied, Decision, DependencyReader, Env, Invalid, Objects, Observed, Prepared, Reference,
-    Refusal, SecretChanges, Stage, Voters,
+    Applied, Decision, DependencyReader, Env, Invalid, Objects, Observed, Prepared, Reason,
+    Reference, Refusal, SecretChanges, Stage, Voters,
 };
 
 /// A kind whose pods are Quorate's own members, in StatefulSets.
@@ -401,6 +401,7 @@ impl<K: StatefulKind + ?Sized> Desired<K> {
     fn detect_reset(
         &self,
         status: &mut K::Status,
+        has_no_leader: bool,
         observed: &Observed,
         now: Timestamp,
     ) -> Option<crate::Event> {
@@ -410,6 +411,7 @@ impl<K: StatefulKind + ?Sized> Desired<K> {
             meta: self.resource.meta(),
             platform: self.env.platform,
             observed,
+            has_no_leader,
             now,
         };
         let backups = status.backup().and_then(|it| it.clone());
@@ -458,24 +460,24 @@ impl<K: StatefulKind + ?Sized> Desired<K> {
         }
     }
 
-    fn report_warnings(
+    fn add_warnings(
         &self,
-        status: &mut K::Status,
-        stored: &[Condition],
+        decision: &mut Decision<K::Status>,
         observed: &Observed,
         now: Timestamp,
     ) {
+        let status = &mut decision.status;
         let due = self.pools.first().and_then(|it| it.backup.config.due);
         let backup = status.backup().and_then(|it| it.as_ref()).zip(due);
         let backup = backup.and_then(|(it, due)| warnings::failing_backup(it, due));
         let all = [
-            self.hold.as_ref().map(Hold::warning),
             warnings::missing_object(observed),
             backup,
             warnings::pending_load_balancer(observed, &self.env, now),
         ];
-        let all = all.into_iter().flatten();
-        warnings::degrade(KindStatus::common(status), all, stored, now);
+        decision
+            .health
+            .add(Rank::Warning, all.into_iter().flatten());
     }
 
     /// Builds the objects of a stage. Pure and infallible, because the spec is validated. A pool missing from the stage is
@@ -593,14 +595,15 @@ pub trait AnyKind: Send + Sync {
     ) -> Option<Box<dyn AnyDesired>> {
         None
     }
-    /// The status of an invalid resource, whose pods keep running. `None` if it does not match the schema.
+    /// The status of an invalid resource, whose pods keep running, and what its conditions are to be written
+    /// from. `None` if it does not match the schema.
     fn invalid_status(
         &self,
         resource: &Value,
         errors: &[Invalid],
         observed: &Observed,
         now: Timestamp,
-    ) -> Option<Box<dyn AnyStatus>>;
+    ) -> Option<(Box<dyn AnyStatus>, Health)>;
     /// The work that continues for an invalid resource. `None` if it is paused, is being deleted or was never valid.
     fn maintenance(
         &self,
@@ -671,7 +674,7 @@ pub trait AnyDesired: Send + Sync {
     }
     /// The JSON merge patch of the spec that rolls back to the previous revision, if one is recorded.
     fn undo_patch(&self) -> Option<Value>;
-    /// See [`StatefulKind::decide`].
+    /// See [`StatefulKind::decide`]. The conditions are those that hold if no operation fails.
     fn decide(&self, observed: &Observed, now: Timestamp) -> Decision<Box<dyn AnyStatus>>;
     /// See [`StatefulKind::voters`].
     fn voters(&self) -> Option<Voters> {
@@ -740,8 +743,8 @@ pub trait AnyDesired: Send + Sync {
     }
     /// See [`Desired::slo`].
     fn slo(&self) -> Slo;
-    /// Adds the status fields that depend on the applied objects.
-    fn finish_status(&self, applied: &Objects<Applied>, status: &mut Status);
+    /// Adds what depends on the applied objects.
+    fn finish_status(&self, applied: &Objects<Applied>, status: &mut Status, health: &mut Health);
 }
 
 /// Adapts a [`StatefulKind`] to [`AnyKind`].
@@ -928,7 +931,7 @@ where
         errors: &[Invalid],
         observed: &Observed,
         now: Timestamp,
-    ) -> Option<Box<dyn AnyStatus>> {
+    ) -> Option<(Box<dyn AnyStatus>, Health)> {
         let uid = crate::label_uid(resource);
         let resource = read::<K>(resource)?;
         let meta = resource.meta();
@@ -948,13 +951,13 @@ where
                 &mut KindStatus::common(&mut status).endpoints,
             );
         }
-        pool::set_invalid_conditions(
+        let health = Health::invalid(
             errors,
             meta.generation,
             now,
             KindStatus::common(&mut status),
         );
-        Some(Box::new(status))
+        Some((Box::new(status), health))
     }
 
     fn maintenance(
@@ -976,8 +979,10 @@ where
         };
         let mut status = desired.resource.status()?.clone();
         let (meta, has_served) = (desired.resource.meta(), status.has_served());
+        let mut stored = KindStatus::common(&mut status).conditions.iter();
+        let has_no_leader = stored.any(|it| it.reason == Reason::NO_LEADER.name());
         work.events
-            .extend(desired.detect_reset(&mut status, observed, now));
+            .extend(desired.detect_reset(&mut status, has_no_leader, observed, now));
         work.status = Some(KindStatus::common(&mut status).clone());
         if let Some((backups, status)) = desired
             .backups(&mut status, observed, now)
@@ -1101,9 +1106,11 @@ impl<K: StatefulKind> AnyDesired for Desired<K> {
                 .iter()
                 .any(|pool| stage.pools.contains_key(&*pool.name.name))
         });
-        let reset = self.detect_reset(&mut decision.status, observed, now);
+        let has_no_leader = decision.health.has(Reason::NO_LEADER);
+        let reset = self.detect_reset(&mut decision.status, has_no_leader, observed, now);
         decision.events.extend(reset);
-        data_reset::degrade(KindStatus::common(&mut decision.status));
+        let loss = data_reset::lasting_loss(KindStatus::common(&mut decision.status));
+        decision.health.add(Rank::DataLoss, loss);
         let transition = Transition {
             pools: &self.pools,
             env: &self.env,
@@ -1127,22 +1134,25 @@ impl<K: StatefulKind> AnyDesired for Desired<K> {
                 .extend(pool::delete_disabled_policies(&self.pools, observed));
         }
         decision.stage = decision.stage.or(temporary);
-        let mut stored = self.resource.status().cloned().unwrap_or_default();
-        let stored = KindStatus::common(&mut stored);
-        wait::enforce_deadline(&mut decision, &stored.conditions, observed, now);
-        self.report_warnings(&mut decision.status, &stored.conditions, observed, now);
+        wait::enforce_deadline(&mut decision, observed, now);
         // No member has run the spec, so nothing in it binds the edit that allows an adoption.
         let mut refusals = decision.refusals.iter();
         let awaits_adoption =
             observed.pods.is_empty() && refusals.any(|it| it.refusal == Refusal::ForeignClaim);
         let is_applied = is_applied && !awaits_adoption;
         let status = KindStatus::common(&mut decision.status);
-        match &self.hold {
-            Some(hold) => decision.events.extend(hold.report(status, stored, now)),
-            None => {
-                history::record_spec(&serde_json::json!(self.resource.spec()), is_applied, status)
-            }
+        if let Some(hold) = &self.hold {
+            decision.events.extend(hold.report(&mut decision.health));
+            // An interrupted rollout or rollback continues from here.
+            let mut stored = self.resource.status().cloned().unwrap_or_default();
+            status.rollout = KindStatus::common(&mut stored).rollout.take();
+        } else {
+            let spec = serde_json::json!(self.resource.spec());
+            history::record_spec(&spec, is_applied, decision.health.is_ready(), status);
         }
+        self.add_warnings(&mut decision, observed, now);
+        let status = KindStatus::common(&mut decision.status);
+        decision.health.write(&mut status.conditions);
         decision.map(|status| Box::new(status) as Box<dyn AnyStatus>)
     }
 
@@ -1259,8 +1269,8 @@ impl<K: StatefulKind> AnyDesired for Desired<K> {
         Desired::slo(self)
     }
 
-    fn finish_status(&self, applied: &Objects<Applied>, status: &mut Status) {
-        pool::finish_status(&self.pools, applied, status);
+    fn finish_status(&self, applied: &Objects<Applied>, status: &mut Status, health: &mut Health) {
+        pool::finish_status(&self.pools, applied, status, health);
         let name = binding::published_name(&self.pools[0].owner);
         status.binding = Some(BindingReference { name });
     }

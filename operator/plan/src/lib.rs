@@ -16,6 +16,7 @@ mod digest;
 mod enumeration;
 pub mod fake;
 mod group;
+mod health;
 mod history;
 mod hold;
 mod impact;
@@ -73,6 +74,7 @@ pub use group::{
     FOUNDER, GROUP_MARK, Group, GroupSpec, INCARNATION, LEFT, LeaderView, QUARANTINED,
     REBUILD_FROM, REMOVED, Voters,
 };
+pub use health::{Health, Rank};
 pub use impact::{Impact, check_consent};
 pub use kind::*;
 pub use maintenance::{Maintenance, running};
@@ -93,4 +95,3 @@ pub use stored_defaults::FormerDefault;
 pub use tls_transition::{TlsState, admin_secret_name};
 pub use unstructured::{APPLICATION_TYPES, ObjectType, Unstructured};
 pub use wait::WaitLimit;
-pub use warnings::CAUSE_SEPARATOR;

@@ -12,6 +12,9 @@ use crate::refusal::Refusal;
 #[serde(transparent)]
 pub struct Reason(&'static str);
 
+/// A reason with its message.
+pub type ReasonMessage = (Reason, String);
+
 impl Reason {
     pub const fn name(self) -> &'static str {
         self.0
@@ -137,6 +140,8 @@ reasons! {
     pub(crate) SNAPSHOT_FAILED = wire::cache::SNAPSHOT_FAILED,
     pub(crate) SPREADING = "Spreading",
     pub(crate) SPREAD_VIOLATED = "SpreadViolated",
+    pub(crate) STATEFUL_SET_TERMINATING = "StatefulSetTerminating",
+    pub(crate) STATEFUL_SET_TERMINATING = "StatefulSetTerminating",
     pub(crate) UNSUPPORTED_SETTING = "UnsupportedSetting",
     pub(crate) UNSUPPORTED_VERSION = "UnsupportedVersion",
     pub(crate) UNUSABLE_AMOUNT = "UnusableAmount",

@@ -3,62 +3,14 @@
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Service;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
-use quorate_api::{BackupStatus, ConditionType, Status, condition, set_condition};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use quorate_api::BackupStatus;
 
 use crate::pool::{BACKUP_RETRY_DELAY, ReasonMessage};
 use crate::wait::LONG_TIMEOUT;
 use crate::{Env, Object, Observed, Platform, Reason};
 
-/// In the message of `Degraded`, it precedes the failures that the engine adds.
-pub const CAUSE_SEPARATOR: &str = ". In addition, ";
-/// It precedes each warning that follows another cause.
-const WARNING_SEPARATOR: &str = ". Also, ";
-
 const BACKUP_FAILS: &str = "the scheduled backup fails, and is retried every minute: ";
-
-/// Adds the warnings to `Degraded`. The first gives the reason, unless there is another cause. `stored` are the conditions from
-/// before this decision.
-pub(crate) fn degrade(
-    status: &mut Status,
-    warnings: impl IntoIterator<Item = ReasonMessage>,
-    stored: &[Condition],
-    now: Timestamp,
-) {
-    let type_ = ConditionType::Degraded;
-    let mut conditions = status.conditions.iter_mut();
-    let Some(degraded) = conditions.find(|it| it.type_ == type_.as_ref()) else {
-        return;
-    };
-    // The condition may be a copy of the stored one, which has its warnings already.
-    if let Some(end) = degraded.message.find(WARNING_SEPARATOR) {
-        degraded.message.truncate(end);
-    }
-    for (reason, message) in warnings {
-        if degraded.status != "True" {
-            // The decision has reset the transition time.
-            let mut updated = Vec::from_iter(condition(stored, type_).cloned());
-            let generation = degraded.observed_generation;
-            set_condition(
-                &mut updated,
-                type_,
-                true,
-                reason.name(),
-                &message,
-                generation,
-                Time(now),
-            );
-            *degraded = updated.remove(0);
-        } else if degraded.reason != reason.name() {
-            let cause = first_part(&degraded.message, CAUSE_SEPARATOR);
-            degraded.message = format!("{cause}{WARNING_SEPARATOR}{message}");
-        }
-    }
-}
-
-fn first_part<'a>(text: &'a str, separator: &str) -> &'a str {
-    text.split_once(separator).map_or(text, |(first, _)| first)
-}
 
 pub(crate) fn missing_object(observed: &Observed) -> Option<ReasonMessage> {
     let (kind, name) = observed.missing_objects.first()?;

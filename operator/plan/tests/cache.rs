@@ -5,8 +5,8 @@ use jiff::Timestamp;
 use quorate_plan::cache::{Caches, POOL};
 use quorate_plan::testing::{healthy_group, healthy_member, healthy_voter};
 use quorate_plan::{
-    Action, Desired, Env, Object, Observed, PoolStage, Stage, StatefulKind, StatusResponse,
-    Template,
+    Action, Decision, Desired, Env, Object, Observed, PoolStage, Stage, StatefulKind,
+    StatusResponse, Template,
 };
 use quorate_wire::cache::{CacheLayout, CacheMemberStatus, Reshard};
 use quorate_wire::{MemberState, MemberStatus, Role};
@@ -19,6 +19,14 @@ const VOTERS: i32 = 3;
 
 fn now() -> Timestamp {
     Timestamp::from_second(1_000_000).unwrap()
+}
+
+fn decide(desired: &Desired<Caches>, observed: &Observed) -> Decision<quorate_api::CacheStatus> {
+    let mut decision = Caches::decide(desired, observed, now());
+    decision
+        .health
+        .write(&mut decision.status.common.conditions);
+    decision
 }
 
 fn desired(shards: i32) -> Desired<Caches> {
@@ -118,7 +126,7 @@ fn member_status(desired: &Desired<Caches>, ordinal: i32, layout: &CacheLayout) 
 fn step(shards: i32, members: i32, layout: &CacheLayout) -> (i32, Option<Value>, String) {
     let desired = desired(shards);
     let observed = observed(&desired, members, layout);
-    let decision = Caches::decide(&desired, &observed, now());
+    let decision = decide(&desired, &observed);
     let request_body = decision.actions.iter().find_map(|action| match action {
         Action::AdminRequest { pod, request, .. } if request.name == Reshard::NAME => {
             assert_eq!(*pod, format!("{SET}-0"));
@@ -219,7 +227,7 @@ fn a_cache_is_not_ready_before_it_has_the_requested_layout() {
             let response = observed.members.get_mut(&format!("{SET}-3"));
             response.unwrap().status = Err("timeout".into());
         }
-        let status = Caches::decide(&desired, &observed, now()).status;
+        let status = decide(&desired, &observed).status;
         let mut conditions = status.common.conditions.iter();
         let ready = conditions.find(|it| it.type_ == "Ready").unwrap();
         assert_eq!(ready.status, expected, "{shards}, {replicas}: {ready:?}");
@@ -238,7 +246,7 @@ fn a_new_cache_is_ready_only_at_the_feature_level_of_its_members() {
                 group.level = level;
             }
         }
-        let decision = Caches::decide(&desired, &observed, now());
+        let decision = decide(&desired, &observed);
         assert_eq!(raises_level(&decision.actions), raises, "level {level}");
         let mut conditions = decision.status.common.conditions.iter();
         let ready = conditions.find(|it| it.type_ == "Ready").unwrap();
@@ -258,13 +266,13 @@ fn the_feature_level_is_raised_once_non_voters_know_it_too() {
     let mut desired = desired(3);
     let mut observed = observed(&desired, 6, &three());
     // The first reconcile records the running revision as stable.
-    desired.resource.status = Some(Caches::decide(&desired, &observed, now()).status);
+    desired.resource.status = Some(decide(&desired, &observed).status);
     for (upgraded, raises) in [(VOTERS, false), (6, true)] {
         for ordinal in 0..upgraded {
             let response = observed.members.get_mut(&format!("{SET}-{ordinal}"));
             response.unwrap().status.as_mut().unwrap().feature_level = 2;
         }
-        let actions = Caches::decide(&desired, &observed, now()).actions;
+        let actions = decide(&desired, &observed).actions;
         assert_eq!(raises_level(&actions), raises, "{actions:?}");
     }
 }
@@ -287,7 +295,7 @@ fn upgrade(roles: [&str; 2], change: impl FnOnce(&mut StatusResponse)) -> (bool,
         own["keys"] = json!(u8::from(role == "Unknown"));
     }
     change(observed.members.get_mut(&format!("{SET}-4")).unwrap());
-    let decision = Caches::decide(&desired, &observed, now());
+    let decision = decide(&desired, &observed);
     let conditions = decision.status.common.conditions.iter();
     let progress = conditions.filter(|condition| condition.type_ == "Progressing");
     let message = progress.map(|progress| progress.message.clone()).collect();
@@ -328,7 +336,7 @@ fn a_resource_that_adopted_a_cluster_outranks_the_layout_of_the_earlier_one() {
         generation: 70,
         ..three()
     };
-    let decision = Caches::decide(&desired, &observed(&desired, 6, &earlier), now());
+    let decision = decide(&desired, &observed(&desired, 6, &earlier));
     let version = decision.actions.iter().find_map(|action| match action {
         Action::AdminRequest { request, .. } => request.body["generation"].as_u64(),
         _ => None,

@@ -445,7 +445,9 @@ fn an_invalid_resource_reports_why() {
             &Observed::default(),
             Timestamp::UNIX_EPOCH,
         );
-        let status = reported.unwrap().json();
+        let (mut status, health) = reported.unwrap();
+        health.write(&mut status.common().conditions);
+        let status = status.json();
         assert_eq!(status["observedGeneration"], 7);
         let degraded = condition(&status, "Degraded");
         assert_eq!(degraded["reason"], "InvalidSpec");

@@ -81,6 +81,6 @@ pub(crate) fn decide<K: StatefulKind>(
     let member_sets: &[&dyn MemberSet<'_>] = &[&*members];
     K::report_status(resource, &[&members.view().observed_members], &mut status);
     let common = KindStatus::common(&mut status);
-    let degraded_event = pool::update_status(member_sets, &result.step, meta.generation, common);
-    pool::build_decision(member_sets, result, status, degraded_event)
+    let health = pool::update_status(member_sets, &result.step, meta.generation, common);
+    pool::build_decision(member_sets, result, status, health)
 }

@@ -1,10 +1,7 @@
-//! The status that the operator writes for every resource: its conditions and rollout progress.
+//! What the members of a resource show: the causes for its conditions, and its rollout progress.
 
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use quorate_api::{
-    ConditionType, Progress, Rollout, Status, condition, remove_condition, set_condition,
-};
+use quorate_api::{ConditionType, Progress, Rollout, Status};
 use quorate_wire::{
     BAD_CERTIFICATES, DISK_FULL, DISK_SLOW, DISK_STALLED, EXPIRED_CERTIFICATES, MemberState,
     RECOVERY_STALLED, RESTORE_FAILED,
@@ -24,15 +21,16 @@ use super::step::{Reason, ReasonMessage, Step};
 use super::stuck;
 use super::view::{View, is_synced};
 use super::volumes;
-use crate::{Applied, Event, Invalid, Objects, Refusal, StatusResponse};
+use crate::health::{Activity, Health, Rank, Readiness};
+use crate::{Applied, Event, Objects, Refusal, StatusResponse};
 
-/// Updates the status fields common to all kinds. Returns a warning event if the resource has become degraded.
+/// Updates the status fields common to all kinds. Returns what the conditions are written from.
 pub fn update_status(
     member_sets: &[&dyn MemberSet<'_>],
     step: &Step,
     generation: Option<i64>,
     status: &mut Status,
-) -> Option<Event> {
+) -> Health {
     update_status_with_warning(member_sets, step, None, generation, status)
 }
 
@@ -44,11 +42,12 @@ pub fn update_status_with_warning(
     warning: Option<ReasonMessage>,
     generation: Option<i64>,
     status: &mut Status,
-) -> Option<Event> {
+) -> Health {
     // Corruption in one pool comes before the symptoms that it causes in the others.
-    let problems = member_sets
-        .iter()
-        .filter_map(|member_set| degradation(*member_set, step));
+    let problems = member_sets.iter().filter_map(|member_set| {
+        let found = degradation(*member_set, step)?;
+        Some(terminating_set(member_set.view(), step, found.0).unwrap_or(found))
+    });
     let problem = problems.min_by_key(|(reason, _)| {
         let is_warning = member_sets.iter().any(|it| is_warning(it.view(), *reason));
         (*reason != Reason::MEMBER_DAMAGED, is_warning)
@@ -72,26 +71,17 @@ pub fn update_status_with_warning(
         .first()
         .and_then(|member_set| error_budget_allows(member_set.view()).err());
     status.chaos_refused_by = refused.map(|(refusal, _)| refusal.name().to_owned());
-    set_conditions(
-        member_sets,
-        step,
-        problem.as_ref(),
-        warning.as_ref(),
-        unconfirmed,
-        generation,
-        status,
-    );
+    let health = health(member_sets, step, problem, warning, unconfirmed, status);
     colocation::report(member_sets, generation, status);
-    let ready = condition(&status.conditions, ConditionType::Ready);
     // Until its controller has seen a new template, a StatefulSet reports every pod as updated.
     if let Some(first) = member_sets.first()
         && member_sets.iter().all(|it| it.view().set_is_synced())
-        && ready.is_some_and(|ready| ready.status == "True")
+        && health.is_ready()
     {
         status.stable = Some(first.view().pool.release.clone());
         record_stable_templates(member_sets, status);
     }
-    degraded_event(member_sets, problem.or(warning)?)
+    health
 }
 
 /// A revision can be `Ready` on every member and still fail its clients, so the one before it is remembered too.
@@ -111,7 +101,12 @@ fn record_stable_templates(member_sets: &[&dyn MemberSet<'_>], status: &mut Stat
 
 /// Adds the fields that depend on applied objects. `Ready` is false until the StatefulSet controller has observed the latest
 /// generation. The selector is that of the first pool, which `kubectl scale` scales.
-pub fn finish_status(pools: &[super::Pool], applied: &Objects<Applied>, status: &mut Status) {
+pub fn finish_status(
+    pools: &[super::Pool],
+    applied: &Objects<Applied>,
+    status: &mut Status,
+    health: &mut Health,
+) {
     let mut sets = pools
         .iter()
         .filter_map(|pool| applied.stateful_set(&pool.set));
@@ -122,127 +117,59 @@ pub fn finish_status(pools: &[super::Pool], applied: &Objects<Applied>, status: 
         let labels = selector.iter().map(|(key, value)| format!("{key}={value}"));
         status.selector = Some(labels.collect::<Vec<_>>().join(","));
     }
-    if sets.all(is_synced) {
-        return;
-    }
-    let conditions = status.conditions.iter_mut();
-    for ready in conditions.filter(|c| c.type_ == "Ready" && c.status == "True") {
-        ready.status = "False".into();
-        ready.reason = Reason::WAITING.name().into();
-        ready.message = "the StatefulSet controller has not observed the latest spec yet".into();
+    if health.is_ready() && !sets.all(is_synced) {
+        let message = "the StatefulSet controller has not observed the latest spec yet";
+        health.readiness = Readiness::NotReady((Reason::WAITING, message.into()));
     }
 }
 
-/// Sets the conditions of a resource with an invalid spec.
-pub fn set_invalid_conditions(
-    errors: &[Invalid],
-    generation: Option<i64>,
-    now: Timestamp,
-    status: &mut Status,
-) {
-    status.observed_generation = generation;
-    status.wait = None;
-    let text = errors
-        .iter()
-        .map(ToString::to_string)
-        .collect::<Vec<_>>()
-        .join("; ");
-    remove_condition(&mut status.conditions, ConditionType::Reconciling);
-    remove_condition(&mut status.conditions, ConditionType::Unconfirmed);
-    for (type_, holds) in [
-        (ConditionType::Progressing, false),
-        (ConditionType::Degraded, true),
-        (ConditionType::Ready, false),
-        (ConditionType::Stalled, true),
-    ] {
-        set_condition(
-            &mut status.conditions,
-            type_,
-            holds,
-            Reason::INVALID_SPEC.name(),
-            &text,
-            generation,
-            Time(now),
-        );
-    }
-}
-
-fn set_conditions(
+fn health(
     member_sets: &[&dyn MemberSet<'_>],
     step: &Step,
-    problem: Option<&ReasonMessage>,
-    warning: Option<&ReasonMessage>,
+    problem: Option<ReasonMessage>,
+    warning: Option<ReasonMessage>,
     unconfirmed: Option<Unconfirmed>,
-    generation: Option<i64>,
-    status: &mut Status,
-) {
-    let now = member_sets.first().map(|member_set| member_set.view().now);
-    let now = Time(now.unwrap_or(Timestamp::UNIX_EPOCH));
-    let has_been_ready = status.stable.is_some();
+    status: &Status,
+) -> Health {
+    let first = member_sets.first().map(|member_set| member_set.view());
+    let now = first.map_or(Timestamp::UNIX_EPOCH, |view| view.now);
+    let mut health = Health::new(&status.conditions, status.observed_generation, now);
     let stays_ready = unconfirmed.as_ref().is_some_and(|it| it.stays_ready);
-    if unconfirmed.is_none() {
-        remove_condition(&mut status.conditions, ConditionType::Unconfirmed);
-    }
-    let mut set = |type_, holds, (reason, text): ReasonMessage| {
-        // A phase of the first start can recur, for example in a rebuild.
-        let recurs = reason == Reason::FORMING && has_been_ready;
-        let reason = if recurs { Reason::REPAIRING } else { reason };
-        set_condition(
-            &mut status.conditions,
-            type_,
-            holds,
-            reason.name(),
-            &text,
-            generation,
-            now.clone(),
-        );
+    health.unconfirmed = unconfirmed.map(|it| it.symptom);
+    // A phase of the first start can recur, for example in a rebuild.
+    let renamed = |(reason, text): ReasonMessage| {
+        let recurs = reason == Reason::FORMING && status.stable.is_some();
+        (if recurs { Reason::REPAIRING } else { reason }, text)
     };
     let is_paused = step.is_busy_with(Reason::PAUSED);
-    match step.busy.clone() {
-        _ if stays_ready => {}
-        Some(busy) => set(ConditionType::Progressing, !is_paused, busy),
-        None => set(
-            ConditionType::Progressing,
-            false,
-            (Reason::AS_SPECIFIED, "no change is in progress".to_owned()),
-        ),
-    }
-    match (unconfirmed, problem.or(warning).cloned()) {
-        (Some(unconfirmed), _) => set(ConditionType::Unconfirmed, true, unconfirmed.symptom),
-        (None, Some(problem)) => set(ConditionType::Degraded, true, problem),
-        (None, None) => set(
-            ConditionType::Degraded,
-            false,
-            (Reason::HEALTHY, "no problems were found".to_owned()),
-        ),
-    }
-    match first_not_ready_reason(member_sets, step, problem).filter(|_| !stays_ready) {
+    health.activity = match step.busy.clone() {
+        _ if stays_ready => Activity::Unknown,
+        Some(pause) if is_paused => Activity::Halted(pause),
+        Some(work) => Activity::Busy(renamed(work)),
+        None => Activity::Idle,
+    };
+    let not_ready = first_not_ready_reason(member_sets, step, problem.as_ref());
+    health.add(Rank::Problem, problem.or(warning));
+    health.readiness = match not_ready.filter(|_| !stays_ready) {
+        Some(cause) => Readiness::NotReady(renamed(cause)),
         None => {
             let reason = if is_paused {
                 Reason::PAUSED
             } else {
                 Reason::AS_SPECIFIED
             };
-            let degraded = problem.or(warning);
+            let degraded = health.problem();
             let text: Vec<_> = member_sets
                 .iter()
                 .map(|member_set| member_set.ready_message())
-                .chain(degraded.map(|(reason, _)| format!("degraded by {}", reason.name())))
+                .chain(degraded.map(|(reason, _)| format!("degraded by {reason}")))
                 .collect();
-            set(ConditionType::Ready, true, (reason, text.join("; ")));
+            Readiness::Ready((reason, text.join("; ")))
         }
-        Some(why) => set(ConditionType::Ready, false, why),
-    }
+    };
     // Deployment tools give up on `Stalled`, so it excludes causes that may pass, such as a full node.
-    match member_sets
-        .first()
-        .and_then(|first| rolled_back(first.view()))
-    {
-        Some(why) => set(ConditionType::Stalled, true, why),
-        None => remove_condition(&mut status.conditions, ConditionType::Stalled),
-    }
-    // The reconcile loop sets it again if a write is still denied.
-    remove_condition(&mut status.conditions, ConditionType::Reconciling);
+    health.stalled = first.and_then(rolled_back);
+    health
 }
 
 /// The cause for the `Degraded` condition: something that needs a repair or the user.
@@ -285,6 +212,22 @@ fn degradation(member_set: &dyn MemberSet<'_>, step: &Step) -> Option<ReasonMess
             .or_else(|| spread::violation(view))
             .or_else(|| problems::warning(view)),
     }
+}
+
+/// The cause of a lost member or quorum, if the StatefulSet cannot create the missing pods.
+fn terminating_set(view: &View<'_>, step: &Step, symptom: Reason) -> Option<ReasonMessage> {
+    let is_cause = volumes::set_is_terminating(view)
+        && !step.is_busy_with(Reason::DELETING)
+        && [Reason::NO_LEADER, Reason::MEMBER_UNAVAILABLE].contains(&symptom)
+        && (0..view.wanted()).any(|ordinal| view.member(ordinal).pod.is_none());
+    is_cause.then(|| {
+        let text = format!(
+            "the StatefulSet {} is being deleted, so it creates no pods. The operator recreates it \
+             once it is gone. If it stays, check its finalizers",
+            view.pool.set
+        );
+        (Reason::STATEFUL_SET_TERMINATING, text)
+    })
 }
 
 /// A member's work stands still, and no peer does work that it could be waiting for.
@@ -340,19 +283,19 @@ fn stopped(member_set: &dyn MemberSet<'_>, step: &Step) -> Option<ReasonMessage>
 
 /// A warning event for a new degradation, except transient ones and those that a refusal reports. None on a stale
 /// observation, whose status does not show what was already reported.
-fn degraded_event(
-    member_sets: &[&dyn MemberSet<'_>],
-    (reason, message): ReasonMessage,
-) -> Option<Event> {
+pub(super) fn degraded_event(member_sets: &[&dyn MemberSet<'_>], health: &Health) -> Option<Event> {
     let view = member_sets.first()?.view();
+    let (reason, message) = health.problem()?.clone();
     let is_routine = [
         Reason::MEMBER_UNAVAILABLE,
         Reason::NO_LEADER,
         Reason::FOREIGN_CLAIM,
     ]
     .contains(&reason);
-    let is_new =
-        !is_routine && !view.was_degraded_by(&[reason]) && view.unobserved_writes.is_empty();
+    // A cause of a higher rank may have given its reason to the stored condition.
+    let is_known =
+        view.was_degraded_by(&[reason]) || health.was_reported(ConditionType::Degraded, &message);
+    let is_new = !is_routine && !is_known && view.unobserved_writes.is_empty();
     is_new.then_some(Event {
         warning: true,
         reason,

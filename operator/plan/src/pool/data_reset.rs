@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::core::ObjectMeta;
 use quorate_api::{
     BackupStatus, ConditionType, DataReset, DataStatus, ShardLoss, Status, VolumeIdentity,
@@ -18,7 +18,7 @@ use quorate_wire::MemberState;
 use super::observed_members::{Member, ObservedMembers};
 use super::shard_loss::{self, ShardReports};
 use super::spec::Pool;
-use super::step::Reason;
+use super::step::{Reason, ReasonMessage};
 use crate::common::advice;
 use crate::{Event, KindStatus, Observed, Platform};
 
@@ -53,6 +53,8 @@ pub(crate) struct ResetDetector<'a> {
     pub meta: &'a ObjectMeta,
     pub platform: Platform,
     pub observed: &'a Observed,
+    /// Whether the resource is reported with the reason `NoLeader`.
+    pub has_no_leader: bool,
     pub now: Timestamp,
 }
 
@@ -87,7 +89,7 @@ impl ResetDetector<'_> {
             .as_ref()
             .map(|reset| self.describe(reset, &data.shard_losses));
         let notice = reports.notice(&data.shard_losses, self.now);
-        data.group_lost = self.is_group_lost(status, data.group_lost);
+        data.group_lost = self.is_group_lost(data.group_lost);
         let lasting = data.group_lost.then(|| LOST_GROUP.to_owned()).or(reset);
         status.data = (data != DataStatus::default()).then_some(data);
         let reported = condition(&status.conditions, ConditionType::DataReset);
@@ -208,19 +210,15 @@ impl ResetDetector<'_> {
     }
 
     /// Whether a group was formed, and its members are all empty. `was_lost` outlasts a missed poll.
-    fn is_group_lost(&self, status: &Status, was_lost: bool) -> bool {
+    fn is_group_lost(&self, was_lost: bool) -> bool {
         if !matches!(self.durability, Durability::Group) {
             return false;
         }
         let pool = &self.pools[0];
         let members = self.members(pool);
         let is_empty = |ordinal| members.member(ordinal).state() == Some(MemberState::Empty);
-        let has_no_leader = status
-            .conditions
-            .iter()
-            .any(|it| it.reason == Reason::NO_LEADER.name());
         // The survivor of a rebuild is empty while it imports its own data.
-        has_no_leader
+        self.has_no_leader
             && pool.survivor.is_none()
             && members.statuses().all(|it| it.state == MemberState::Empty)
             && (was_lost || (0..pool.members).all(is_empty))
@@ -333,26 +331,10 @@ fn held_backups(earlier: Option<&DataReset>, status: Option<&BackupStatus>) -> V
     held
 }
 
-/// Repeats `DataReset` in `Degraded`, which is what tools show, unless that has another cause. The
-/// loss of data that was only in memory leaves nothing to repair or accept, so it is not repeated.
-pub(crate) fn degrade(status: &mut Status) {
-    let conditions = &mut status.conditions;
-    let is_lasting = status
-        .data
-        .as_ref()
-        .is_some_and(|it| it.reset.is_some() || it.group_lost);
-    let reset = condition(conditions, ConditionType::DataReset);
-    let Some(reset) = reset.filter(|_| is_lasting).cloned() else {
-        return;
-    };
-    let type_: &str = ConditionType::Degraded.as_ref();
-    if let Some(degraded) = conditions
-        .iter_mut()
-        .find(|it| it.type_ == type_ && it.status != "True")
-    {
-        *degraded = Condition {
-            type_: type_.into(),
-            ..reset
-        };
-    }
+/// The cause for `Degraded`, which is what tools show. The loss of data that was only in memory
+/// leaves nothing to repair or accept, so it is none.
+pub(crate) fn lasting_loss(status: &Status) -> Option<ReasonMessage> {
+    let data = status.data.as_ref()?;
+    let reset = condition(&status.conditions, ConditionType::DataReset)?;
+    (data.reset.is_some() || data.group_lost).then(|| (Reason::DATA_RESET, reset.message.clone()))
 }

@@ -3,21 +3,22 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::conditions::degraded_event;
 use super::gate::PhaseResult;
 use super::member_set::MemberSet;
 use super::step::SetChange;
 use crate::decision::IDLE_REQUEUE_DELAY;
-use crate::{Decision, PoolStage, ShortName, Stage};
+use crate::{Decision, Health, PoolStage, ShortName, Stage};
 
 /// The requeue delay while a change is in progress.
 const BUSY_REQUEUE_DELAY: Duration = Duration::from_millis(500);
 
-/// Builds the decision. `degraded_event` is emitted after the phases' events.
+/// Builds the decision. The event for a new problem is emitted after the phases' events.
 pub(crate) fn build_decision<S>(
     member_sets: &[&dyn MemberSet<'_>],
     result: PhaseResult,
     status: S,
-    degraded_event: Option<crate::Event>,
+    health: Health,
 ) -> Decision<S> {
     let PhaseResult { step, applies } = result;
     let serves = member_sets
@@ -26,7 +27,7 @@ pub(crate) fn build_decision<S>(
     let idle = step.busy.is_none() && step.actions.is_empty() && serves;
     let stage = applies.then(|| stage(member_sets, &step.sets));
     let mut events = step.events;
-    events.extend(degraded_event);
+    events.extend(degraded_event(member_sets, &health));
     Decision {
         stage,
         actions: step.actions,
@@ -34,6 +35,7 @@ pub(crate) fn build_decision<S>(
         refusals: step.refusals,
         events,
         status,
+        health,
         wait_limit: step.wait_limit,
         remaining_work: step.remaining_work,
         requeue_after: if idle {

@@ -54,9 +54,7 @@ pub use build::{
     proxy_port,
 };
 pub(crate) use canary::advance_canary;
-pub(crate) use conditions::{
-    finish_status, set_invalid_conditions, update_status, update_status_with_warning,
-};
+pub(crate) use conditions::{finish_status, update_status, update_status_with_warning};
 pub use data_reset::{Durability, RELEASE_BACKUPS};
 pub(crate) use data_risks::{DataRisks, with_consent_hint};
 pub(crate) use decision::build_decision;

@@ -5,11 +5,8 @@ use std::collections::BTreeMap;
 
 use quorate_api::{GroupBootstrap, Progress};
 
-pub use crate::reason::Reason;
+pub use crate::reason::{Reason, ReasonMessage};
 use crate::{Action, AnalysisRun, Event, Refusal, Refused, ShortName, WaitLimit};
-
-/// A reason with its message.
-pub type ReasonMessage = (Reason, String);
 
 /// A refusal with a message that says what it waits for.
 pub type RefusalMessage = (Refusal, String);

@@ -254,9 +254,8 @@ impl StatefulKind for Duos {
             .map(|member_set| &member_set.view().observed_members);
         Self::report_status(resource, &pools.collect::<Vec<_>>(), &mut status);
         let generation = resource.metadata.generation;
-        let degraded_event =
-            pool::update_status(member_sets, &result.step, generation, &mut status.common);
-        pool::build_decision(member_sets, result, status, degraded_event)
+        let health = pool::update_status(member_sets, &result.step, generation, &mut status.common);
+        pool::build_decision(member_sets, result, status, health)
     }
 
     fn report_status(_: &Duo, pools: &[&ObservedMembers<'_>], status: &mut DuoStatus) {

@@ -188,8 +188,8 @@ impl StatefulKind for Herds {
         let mut status = old.cloned().unwrap_or_default();
         Self::report_status(resource, &[herd.observed_members()], &mut status);
         let generation = resource.metadata.generation;
-        let degraded_event = pool::update_status(&[&herd], &result.step, generation, &mut status);
-        pool::build_decision(&[&herd], result, status, degraded_event)
+        let health = pool::update_status(&[&herd], &result.step, generation, &mut status);
+        pool::build_decision(&[&herd], result, status, health)
     }
 
     fn report_status(_: &Herd, pools: &[&ObservedMembers<'_>], status: &mut Status) {

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use quorate_api::TlsPhase::{Accepting, Closing, Preparing, Switching};
-use quorate_api::{ConditionType, Status, TlsClients, condition, remove_condition, set_condition};
+use quorate_api::{ConditionType, Status, TlsClients, remove_condition, set_condition};
 
 use super::cleanup::deletions;
 use super::secrets::authorities;
@@ -12,8 +12,8 @@ use crate::binding::{CA_ENTRY, ca_digest, lagging};
 use crate::planted::planted;
 use crate::pool::{rollout, version_numbers};
 use crate::{
-    Action, Decision, DependencyReader, Env, Event, KindStatus, Observed, Pool, Reason, View,
-    WaitLimit,
+    Action, Decision, DependencyReader, Env, Event, Health, KindStatus, Observed, Pool, Reason,
+    View, WaitLimit,
 };
 
 /// Annotation of a resource: the phase in which a change stays, for clients that are not bound.
@@ -69,29 +69,38 @@ impl Transition<'_> {
         }
         let waiting_since = status.tls.take().and_then(|it| it.waiting_since);
         status.tls.insert(state.record()).waiting_since = waiting_since;
-        match self.outcome(status, &mut decision.events) {
+        let health = &mut decision.health;
+        match self.outcome(status, health, &mut decision.events) {
             Outcome::Enter(next) => {
                 status.tls = Some(next.record());
                 let message = describe(&next);
-                self.report(&next, &message, status);
+                self.report(&next, &message, status, health);
                 decision.events.push(Event {
                     warning: false,
                     reason: Reason::CHANGING_TLS,
                     message,
                 });
             }
-            Outcome::Wait(why) => {
-                self.report(state, &format!("{}; {why}", describe(state)), status)
-            }
+            Outcome::Wait(why) => self.report(
+                state,
+                &format!("{}; {why}", describe(state)),
+                status,
+                health,
+            ),
             Outcome::Hold(why) => {
-                self.report(state, &format!("{}; {why}", describe(state)), status);
+                self.report(
+                    state,
+                    &format!("{}; {why}", describe(state)),
+                    status,
+                    health,
+                );
                 decision.wait_limit = WaitLimit::Intended;
             }
             Outcome::Delete(actions) => decision.actions.extend(actions),
         }
     }
 
-    fn outcome(&self, status: &mut Status, events: &mut Vec<Event>) -> Outcome {
+    fn outcome(&self, status: &mut Status, health: &Health, events: &mut Vec<Event>) -> Outcome {
         let state = self.state();
         let enter = |next| Outcome::Enter(Box::new(next));
         let Some(phase) = state.phase else {
@@ -103,7 +112,7 @@ impl Transition<'_> {
             Some(back) => return enter(back),
             None => {}
         }
-        let is_rolled_out = self.is_rolled_out(status);
+        let is_rolled_out = self.is_rolled_out(status, health);
         if is_rolled_out {
             // A rollback must not pair a later phase with an image that is too old for it.
             status.stable = Some(self.pools[0].release.clone());
@@ -165,13 +174,12 @@ impl Transition<'_> {
         is_broken || has_same_ca && !self.state().changes_clients()
     }
 
-    fn is_rolled_out(&self, status: &Status) -> bool {
+    fn is_rolled_out(&self, status: &Status, health: &Health) -> bool {
         if planted!(EndsTlsPhaseEarly) {
             return status.ready_replicas > 0;
         }
         // The reason is another one while a repair, a canary or a rollout is in progress.
-        let progressing = condition(&status.conditions, ConditionType::Progressing);
-        progressing.is_some_and(|it| it.reason == Reason::CHANGING_TLS.name())
+        health.work().is_some_and(|it| it.0 == Reason::CHANGING_TLS)
             && self.pools.iter().all(|pool| {
                 let view = View::of(pool, self.env, Some(status), self.observed, self.now);
                 view.set_is_synced()
@@ -299,14 +307,9 @@ impl Transition<'_> {
         None
     }
 
-    fn report(&self, state: &TlsState, message: &str, status: &mut Status) {
+    fn report(&self, state: &TlsState, message: &str, status: &mut Status, health: &mut Health) {
+        health.describe_work(Reason::CHANGING_TLS, message);
         let conditions = &mut status.conditions;
-        for condition in conditions
-            .iter_mut()
-            .filter(|it| it.reason == Reason::CHANGING_TLS.name())
-        {
-            condition.message = message.into();
-        }
         let type_ = ConditionType::PlaintextAccess;
         match state.phase.filter(|_| state.accepts_unwanted_plaintext()) {
             Some(phase) => set_condition(

@@ -1,5 +1,5 @@
 //! The deadline of every wait. A resource that is not Ready must make progress, or it becomes
-//! `Degraded`. The check reads the finished conditions, so a phase needs no code to be covered.
+//! `Degraded`. The check reads only why it is not Ready, so a phase needs no code to be covered.
 //!
 //! Progress is a state that this wait has not been in: another reason or phase, another amount of
 //! [remaining work](Decision::remaining_work), or a pod, claim or member that got further.
@@ -11,15 +11,15 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
-use quorate_api::{ConditionType, Status, WaitStatus, condition, set_condition};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use quorate_api::{Status, WaitStatus};
 use quorate_wire::MemberStatus;
 use sha2::{Digest, Sha256};
 
 use crate::digest::short;
 use crate::pool::is_ready;
 use crate::pool::stuck::has_elapsed_at;
-use crate::{Decision, Event, KindStatus, Observed, Reason};
+use crate::{Decision, Event, KindStatus, Observed, Rank, Reason};
 
 const SHORT_TIMEOUT: Duration = Duration::from_mins(1);
 /// The default of a Deployment's `progressDeadlineSeconds`.
@@ -51,38 +51,31 @@ impl WaitLimit {
     }
 }
 
-/// Updates `status.wait`, and the conditions once the deadline has passed. `stored` are the
-/// conditions from before this decision.
+/// Updates `status.wait`, and adds a cause for `Degraded` once the deadline has passed.
 pub(crate) fn enforce_deadline<S: KindStatus>(
     decision: &mut Decision<S>,
-    stored: &[Condition],
     observed: &Observed,
     now: Timestamp,
 ) {
     let status = decision.status.common();
+    let health = &mut decision.health;
     let old = status.wait.take();
-    let ready = condition(&status.conditions, ConditionType::Ready);
-    let Some(ready) = ready.filter(|it| it.status != "True").cloned() else {
+    let Some(not_ready) = health.not_ready().cloned() else {
         return;
     };
-    let degraded = holding(status, ConditionType::Degraded).cloned();
-    if degraded
-        .as_ref()
-        .is_some_and(|it| it.reason == ready.reason)
-    {
-        return add_connection_errors(status, observed, now);
+    // A problem that explains the wait, such as a lost quorum, is more specific than the deadline.
+    if health.problem().is_some_and(|it| it.0 == not_ready.0) {
+        return health.add_details(&causes::connection_errors(observed, now));
     }
     // Members measure their own recovery, and report it when it stalls.
     let is_recovering = statuses(observed, now).any(|(_, it)| it.is_recovering);
     if decision.wait_limit == WaitLimit::Intended || is_recovering {
         return;
     }
-    let awaited = holding(status, ConditionType::Progressing).unwrap_or(&ready);
-    let awaited = awaited.clone();
+    let (phase, awaited) = health.work().cloned().unwrap_or(not_ready);
     // A stale observation waits for our last write, which may be one of many retries.
     let is_stale = !observed.unobserved_writes.is_empty();
-    let state =
-        (!is_stale).then(|| state(status, &awaited, decision.remaining_work, observed, now));
+    let state = (!is_stale).then(|| state(status, phase, decision.remaining_work, observed, now));
     let mut wait = advance(old, state, now);
     let was_exceeded = wait.deadline_exceeded;
     wait.deadline_exceeded |= is_overdue(&wait, decision.wait_limit, observed, now);
@@ -94,65 +87,16 @@ pub(crate) fn enforce_deadline<S: KindStatus>(
     }
 
     let reason = Reason::PROGRESS_DEADLINE_EXCEEDED;
-    let displaced = degraded.filter(|it| it.reason != reason.name());
-    let mut parts = vec![format!("no progress since {since:.0}: {}", awaited.message)];
+    let mut parts = vec![format!("no progress since {since:.0}: {awaited}")];
     parts.extend(causes::all(observed, now));
-    if let Some(displaced) = displaced {
-        // Its event would be repeated in every reconcile, because the stored reason is never its own.
-        let reported = condition(stored, ConditionType::Degraded);
-        if reported.is_some_and(|it| it.message.contains(&displaced.message)) {
-            decision.events.retain(|it| it.message != displaced.message);
-        }
-        parts.push(displaced.message);
-    }
     let message = parts.join("; ");
-    // Deployment tools take `Degraded` as the cause only if `Ready` has the same reason.
-    for (type_, holds) in [
-        (ConditionType::Degraded, true),
-        (ConditionType::Ready, false),
-    ] {
-        let unchanged = condition(stored, type_).filter(|it| (it.status == "True") == holds);
-        let mut updated = Vec::from_iter(unchanged.cloned());
-        let generation = ready.observed_generation;
-        set_condition(
-            &mut updated,
-            type_,
-            holds,
-            reason.name(),
-            &message,
-            generation,
-            Time(now),
-        );
-        let mut conditions = status.conditions.iter_mut();
-        match conditions.find(|it| it.type_ == type_.as_ref()) {
-            Some(current) => *current = updated.remove(0),
-            None => status.conditions.extend(updated),
-        }
-    }
+    health.add(Rank::Deadline, [(reason, message.clone())]);
     if !was_exceeded {
         decision.events.push(Event {
             warning: true,
             reason,
             message,
         });
-    }
-}
-
-fn holding(status: &Status, type_: ConditionType) -> Option<&Condition> {
-    condition(&status.conditions, type_).filter(|it| it.status == "True")
-}
-
-/// Completes a `Degraded` that already explains the wait, such as a lost quorum.
-fn add_connection_errors(status: &mut Status, observed: &Observed, now: Timestamp) {
-    // `Degraded` is then the stored one, which has them already.
-    if holding(status, ConditionType::Unconfirmed).is_some() {
-        return;
-    }
-    let mut conditions = status.conditions.iter_mut();
-    if let Some(degraded) = conditions.find(|it| it.type_ == ConditionType::Degraded.as_ref()) {
-        for error in causes::connection_errors(observed, now) {
-            degraded.message += &format!("; {error}");
-        }
     }
 }
 
@@ -175,7 +119,7 @@ fn advance(old: Option<WaitStatus>, state: Option<String>, now: Timestamp) -> Wa
 /// A digest of how far the resource is. It omits UIDs and restart counts, which grow in a crash loop.
 fn state(
     status: &Status,
-    awaited: &Condition,
+    awaited: Reason,
     remaining_work: Option<u64>,
     observed: &Observed,
     now: Timestamp,
@@ -183,7 +127,7 @@ fn state(
     let rollout = status.rollout.as_ref().and_then(|it| it.progress.as_ref());
     let phase = (
         status.observed_generation,
-        &awaited.reason,
+        awaited.name(),
         remaining_work,
         rollout.map(|it| (&it.phase, it.step)),
         status.tls.as_ref().map(|it| &it.phase),
@@ -254,29 +198,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn remaining_work_is_progress_and_another_message_is_not() {
+    fn remaining_work_is_progress() {
+        let (status, observed) = (Status::default(), Observed::default());
         let now = Timestamp::UNIX_EPOCH;
-        let of = |message: &str, remaining_work| {
-            let mut status = Status::default();
-            let (type_, reason) = (ConditionType::Progressing, Reason::SCALING.name());
-            set_condition(
-                &mut status.conditions,
-                type_,
-                true,
-                reason,
-                message,
-                None,
-                Time(now),
-            );
-            state(
-                &status,
-                &status.conditions[0],
-                remaining_work,
-                &Observed::default(),
-                now,
-            )
-        };
-        assert_eq!(of("attempt 1", Some(5)), of("attempt 2", Some(5)));
-        assert_ne!(of("moving", Some(5)), of("moving", Some(4)));
+        let of = |work| state(&status, Reason::SCALING, work, &observed, now);
+        assert_eq!(of(Some(5)), of(Some(5)));
+        assert_ne!(of(Some(5)), of(Some(4)));
     }
 }

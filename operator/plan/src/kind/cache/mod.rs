@@ -322,10 +322,10 @@ fn decide_conversion(
     let mut status = resource.status.clone().unwrap_or_default();
     Caches::report_status(resource, &[members.observed_members()], &mut status);
     let generation = resource.metadata.generation;
-    let degraded = pool::update_status(member_sets, &result.step, generation, &mut status.common);
+    let health = pool::update_status(member_sets, &result.step, generation, &mut status.common);
     Decision {
         stage,
-        ..pool::build_decision(member_sets, result, status, degraded)
+        ..pool::build_decision(member_sets, result, status, health)
     }
 }
 

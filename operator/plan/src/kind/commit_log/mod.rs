@@ -325,7 +325,6 @@ impl StatefulKind for CommitLogs {
             desired.valid.declarations.as_ref(),
             &view.observed_members,
             observed,
-            now,
             &mut decision,
         );
         decision

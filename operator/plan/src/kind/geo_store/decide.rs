@@ -67,10 +67,10 @@ where
         isolation::start_migration(&resource.spec, &views, &mut status);
     }
     let generation = resource.metadata.generation;
-    let degraded_event =
+    let mut health =
         pool::update_status(&member_sets, &result.step, generation, &mut status.common);
-    status::summarize_ready(&views, &mut status.common);
-    pool::build_decision(&member_sets, result, status, degraded_event)
+    status::summarize_ready(&views, &mut health);
+    pool::build_decision(&member_sets, result, status, health)
 }
 
 /// Repair, then upgrade, then scale. A repair holds up the upgrade everywhere, and scaling only in its own region.

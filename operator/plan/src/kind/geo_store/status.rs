@@ -11,6 +11,7 @@ use quorate_wire::geo_store::{GeoStoreMemberStatus, RegionDivergence};
 use super::isolation;
 use super::regions::regions;
 use super::validate::ValidGeoStore;
+use crate::health::{Health, Readiness};
 use crate::pool::{self, ObservedMembers, Port, View, saturating};
 use crate::{Object, Observed, Platform, health_address};
 
@@ -151,12 +152,11 @@ fn members_of(region: &str, pool: &ObservedMembers<'_>) -> Vec<GeoStoreMember> {
 }
 
 /// Replaces the message of a true Ready condition, which has one clause per pool, by one that names the regions.
-pub(super) fn summarize_ready(views: &[View<'_>], status: &mut Status) {
-    let mut conditions = status.conditions.iter_mut();
-    if let Some(ready) = conditions.find(|it| it.type_ == "Ready" && it.status == "True") {
+pub(super) fn summarize_ready(views: &[View<'_>], health: &mut Health) {
+    if let Readiness::Ready((_, message)) = &mut health.readiness {
         let regions = views.iter();
         let regions = regions.map(|view| format!("{} in {}", view.wanted(), &*view.pool.name.name));
-        ready.message = format!(
+        *message = format!(
             "members are serving: {}",
             regions.collect::<Vec<_>>().join(", ")
         );

@@ -100,7 +100,7 @@ where
         let events = status::report_overcommit(valid, &mut status);
         result.step.events.splice(..0, events);
     }
-    let degraded_event = pool::update_status_with_warning(
+    let mut health = pool::update_status_with_warning(
         &member_sets,
         &result.step,
         report
@@ -109,10 +109,10 @@ where
         resource.metadata.generation,
         &mut status.common,
     );
-    status::mention_cordoned(&mut status);
-    let lost = status::mention_lost_files(&group.view().observed_members, old, &mut status);
+    status::mention_cordoned(&status, &mut health);
+    let lost = status::mention_lost_files(&group.view().observed_members, &mut health);
     result.step.events.splice(..0, lost);
-    pool::build_decision(&member_sets, result, status, degraded_event)
+    pool::build_decision(&member_sets, result, status, health)
 }
 
 fn member_sets<'s, 'a>(

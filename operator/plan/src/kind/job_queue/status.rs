@@ -1,13 +1,13 @@
 //! The JobQueue fields of a resource's status.
 
-use quorate_api::{JobQueue, JobQueuePoolStatus, JobQueueStatus};
+use quorate_api::{ConditionType, JobQueue, JobQueuePoolStatus, JobQueueStatus};
 use quorate_wire::job_queue::{Policy, SchedulerStatus};
 
 use super::sizing;
 use super::validate::ValidJobQueue;
 use super::workers::{worker_name, workers};
 use crate::pool::{self, Reason, ReasonMessage};
-use crate::{Event, ObservedMembers, Platform};
+use crate::{Event, Health, ObservedMembers, Platform};
 
 /// The ordinal and the report of the latest leader among the schedulers.
 pub(super) fn leader(schedulers: &ObservedMembers<'_>) -> Option<(i32, SchedulerStatus)> {
@@ -147,17 +147,14 @@ fn field_after_release_3(policy: &Policy) -> Option<&'static str> {
 }
 
 /// Adds the number of cordoned workers to `Ready`. A cordon is deliberate, so it degrades nothing.
-pub(super) fn mention_cordoned(status: &mut JobQueueStatus) {
+pub(super) fn mention_cordoned(status: &JobQueueStatus, health: &mut Health) {
     let count: usize = status
         .worker_pools
         .iter()
         .map(|pool| pool.cordoned.len())
         .sum();
-    let mut conditions = status.common.conditions.iter_mut();
-    if count > 0
-        && let Some(ready) = conditions.find(|condition| condition.type_ == "Ready")
-    {
-        ready.message += &format!("; cordoned workers: {count}");
+    if count > 0 {
+        health.notes.push(format!("cordoned workers: {count}"));
     }
 }
 
@@ -165,8 +162,7 @@ pub(super) fn mention_cordoned(status: &mut JobQueueStatus) {
 /// is possible, so `Degraded` would hide other causes until their jobs have left the history.
 pub(super) fn mention_lost_files(
     schedulers: &ObservedMembers<'_>,
-    old: Option<&JobQueueStatus>,
-    status: &mut JobQueueStatus,
+    health: &mut Health,
 ) -> Option<Event> {
     let reason = Reason::FILES_LOST;
     let statuses = schedulers.members.values().filter_map(|it| it.status);
@@ -175,10 +171,8 @@ pub(super) fn mention_lost_files(
         .find(|it| it.code == reason.name())?
         .message
         .clone();
-    let mut conditions = status.common.conditions.iter_mut();
-    conditions.find(|it| it.type_ == "Ready")?.message += &format!("; {message}");
-    let mut earlier = old.into_iter().flat_map(|old| &old.common.conditions);
-    let is_known = earlier.any(|it| it.message.contains(&message));
+    health.notes.push(message.clone());
+    let is_known = health.was_reported(ConditionType::Ready, &message);
     (!is_known).then_some(Event {
         warning: true,
         reason,

@@ -28,8 +28,8 @@ pub(super) fn decide(resource: &RateLimiter, view: View<'_>) -> Decision<RateLim
     let mut status = resource.status.clone().unwrap_or_default();
     RateLimiters::report_status(resource, &[members.observed_members()], &mut status);
     let generation = resource.metadata.generation;
-    let degraded = pool::update_status(member_sets, &result.step, generation, &mut status.common);
-    pool::build_decision(member_sets, result, status, degraded)
+    let health = pool::update_status(member_sets, &result.step, generation, &mut status.common);
+    pool::build_decision(member_sets, result, status, health)
 }
 
 /// Checks that the new pods can start.

@@ -9,8 +9,10 @@ use serde_json::json;
 use super::plan::{Hold, Plan};
 use super::status;
 use super::validate::ValidWebApp;
-use crate::pool::{is_ready, set_invalid_conditions};
-use crate::{Action, CONFIG_HASH, Decision, Object, Observed, Stage, WaitLimit, history, wait};
+use crate::pool::is_ready;
+use crate::{
+    Action, CONFIG_HASH, Decision, Health, Object, Observed, Stage, WaitLimit, history, wait,
+};
 
 /// No watch reports a change of a dependency.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -27,6 +29,7 @@ pub(super) fn decide(
         refusals: Vec::new(),
         events: Vec::new(),
         status: app.status.clone(),
+        health: Health::new(&app.status.common.conditions, app.metadata.generation, now),
         requeue_after: POLL_INTERVAL,
         wait_limit: WaitLimit::Short,
         remaining_work: None,
@@ -34,14 +37,23 @@ pub(super) fn decide(
     let status = &mut decision.status;
     status::count_pods(observed, &mut status.common);
     if let Err(error) = app.check_installed(observed) {
-        set_invalid_conditions(&[error], app.metadata.generation, now, &mut status.common);
+        decision.health =
+            Health::invalid(&[error], app.metadata.generation, now, &mut status.common);
         return decision;
     }
     let plan = Plan::of(app, observed, &mut observed.dependencies.reader());
-    decision.events.extend(status::update(&plan, now, status));
-    history::record_spec(&json!(app.spec), !app.is_frozen(), &mut status.common);
+    let health = &mut decision.health;
+    decision
+        .events
+        .extend(status::update(&plan, now, status, health));
+    history::record_spec(
+        &json!(app.spec),
+        !app.is_frozen(),
+        health.is_ready(),
+        &mut status.common,
+    );
     decision.wait_limit = status::wait_limit(&plan);
-    wait::enforce_deadline(&mut decision, &app.status.common.conditions, observed, now);
+    wait::enforce_deadline(&mut decision, observed, now);
     if !app.is_frozen() {
         decision.stage = Some(Stage::default());
         decision.actions = [prune(&plan), replace_stuck_pods(&plan)].concat();

@@ -27,8 +27,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::binding::generated_user;
+use crate::health::{Health, Rank};
 use crate::kstatus::with_default_status;
-use crate::pool::set_invalid_conditions;
 use crate::slo::Slo;
 use crate::{
     AnyDesired, AnyKind, AnyStatus, Applied, Decision, DependencyReader, Env, Invalid, KindNames,
@@ -109,16 +109,16 @@ impl AnyKind for WebApps {
         errors: &[Invalid],
         observed: &Observed,
         now: Timestamp,
-    ) -> Option<Box<dyn AnyStatus>> {
+    ) -> Option<(Box<dyn AnyStatus>, Health)> {
         let mut status = WebAppStatus::deserialize(&resource["status"]).unwrap_or_default();
         status::count_pods(observed, &mut status.common);
-        set_invalid_conditions(
+        let health = Health::invalid(
             errors,
             resource["metadata"]["generation"].as_i64(),
             now,
             &mut status.common,
         );
-        Some(Box::new(status))
+        Some((Box::new(status), health))
     }
 
     fn example_commands(&self, _: &Value, endpoint: &str) -> Vec<String> {
@@ -154,12 +154,13 @@ impl AnyDesired for ValidWebApp {
     }
 
     fn decide(&self, observed: &Observed, now: Timestamp) -> Decision<Box<dyn AnyStatus>> {
-        decide::decide(self, observed, now).map(|mut status| {
-            let stored = &self.status.common.conditions;
-            let warning = crate::warnings::pending_load_balancer(observed, &self.env, now);
-            crate::warnings::degrade(&mut status.common, warning, stored, now);
-            Box::new(status) as Box<dyn AnyStatus>
-        })
+        let mut decision = decide::decide(self, observed, now);
+        let warning = crate::warnings::pending_load_balancer(observed, &self.env, now);
+        decision.health.add(Rank::Warning, warning);
+        decision
+            .health
+            .write(&mut decision.status.common.conditions);
+        decision.map(|status| Box::new(status) as Box<dyn AnyStatus>)
     }
 
     fn build(&self, _: &Stage) -> Objects<Prepared> {
@@ -208,7 +209,7 @@ impl AnyDesired for ValidWebApp {
         monitoring::slo(self)
     }
 
-    fn finish_status(&self, _: &Objects<Applied>, _: &mut Status) {}
+    fn finish_status(&self, _: &Objects<Applied>, _: &mut Status, _: &mut Health) {}
 }
 
 impl KindStatus for WebAppStatus {

@@ -2,17 +2,14 @@
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use quorate_api::web_app::{Security, WebAppStatus};
-use quorate_api::{
-    ConditionType, Pods, Release, Resources, Rollout, Service, Status, condition, remove_condition,
-    set_condition,
-};
+use quorate_api::{ConditionType, Pods, Release, Resources, Rollout, Service, Status, condition};
 use serde_json::{Value, json};
 
 use super::plan::{Hold, Plan, has_ended};
 use super::uses::ignores_access;
 use super::validate::{APP, is_served};
+use crate::health::{Activity, Health, Rank, Readiness};
 use crate::pool::stuck::{pod_failure, scheduling_failure};
 use crate::pool::{Member, is_ready, report_budget};
 use crate::{
@@ -40,7 +37,12 @@ pub(super) fn count_pods(observed: &Observed, status: &mut Status) {
 }
 
 /// Returns a warning event if the resource has become degraded.
-pub(super) fn update(plan: &Plan<'_>, now: Timestamp, status: &mut WebAppStatus) -> Option<Event> {
+pub(super) fn update(
+    plan: &Plan<'_>,
+    now: Timestamp,
+    status: &mut WebAppStatus,
+    health: &mut Health,
+) -> Option<Event> {
     let app = plan.app;
     let secrets = plan.connections.iter().map(|it| &it.secret);
     status.binding_secrets = secrets.chain(&plan.retained).cloned().collect();
@@ -65,7 +67,10 @@ pub(super) fn update(plan: &Plan<'_>, now: Timestamp, status: &mut WebAppStatus)
     record_revision(plan, pending.is_none(), status);
     let problem = problem(plan, now);
     let before = condition(&status.conditions, ConditionType::Degraded);
-    let is_new = |(reason, _): &ReasonMessage| before.is_none_or(|it| it.reason != reason.name());
+    let is_new = |(reason, message): &ReasonMessage| {
+        before.is_none_or(|it| it.reason != reason.name())
+            && !health.was_reported(ConditionType::Degraded, message)
+    };
     let event = problem
         .clone()
         .filter(is_new)
@@ -74,24 +79,26 @@ pub(super) fn update(plan: &Plan<'_>, now: Timestamp, status: &mut WebAppStatus)
             reason,
             message,
         });
-    set_conditions(plan, pending, problem, now, status);
+    assess(plan, pending, problem, status, health);
     event
 }
 
-fn set_conditions(
+fn assess(
     plan: &Plan<'_>,
     pending: Option<ReasonMessage>,
     problem: Option<ReasonMessage>,
-    now: Timestamp,
-    status: &mut Status,
+    status: &Status,
+    health: &mut Health,
 ) {
-    let stalled = problem
-        .clone()
-        .filter(|(reason, _)| *reason == Reason::ROLLED_BACK);
-    remove_condition(&mut status.conditions, ConditionType::Reconciling);
-    if stalled.is_none() {
-        remove_condition(&mut status.conditions, ConditionType::Stalled);
-    }
+    health.stalled = problem.clone().filter(|it| it.0 == Reason::ROLLED_BACK);
+    let is_paused = plan.app.spec.paused;
+    let paused = is_paused.then(|| (Reason::PAUSED, "spec.paused is set".to_owned()));
+    health.activity = match (paused.or(health.stalled.clone()), pending.clone()) {
+        (Some(cause), _) => Activity::Halted(cause),
+        (None, Some(work)) => Activity::Busy(work),
+        (None, None) => Activity::Idle,
+    };
+    health.add(Rank::Problem, problem.clone());
     let mut ready = format!(
         "{} of {} pods are ready",
         status.ready_replicas, status.replicas
@@ -99,50 +106,11 @@ fn set_conditions(
     if is_count_overridden(plan) {
         ready += "; the autoscaler sets their number, not spec.replicas";
     }
-    let mut set = |type_, holds, (reason, text): ReasonMessage| {
-        set_condition(
-            &mut status.conditions,
-            type_,
-            holds,
-            reason.name(),
-            &text,
-            plan.app.metadata.generation,
-            Time(now),
-        );
+    let blocker = problem.filter(|it| it.0 != Reason::AUTOSCALING_FAILED);
+    health.readiness = match pending {
+        Some(work) => Readiness::NotReady(blocker.unwrap_or(work)),
+        None => Readiness::Ready((Reason::AS_SPECIFIED, ready)),
     };
-    let paused = plan
-        .app
-        .spec
-        .paused
-        .then(|| (Reason::PAUSED, "spec.paused is set".to_owned()));
-    match (paused.or(stalled.clone()), pending.clone()) {
-        (Some(cause), _) => set(ConditionType::Progressing, false, cause),
-        (None, Some(work)) => set(ConditionType::Progressing, true, work),
-        (None, None) => set(
-            ConditionType::Progressing,
-            false,
-            (Reason::AS_SPECIFIED, "no change is in progress".into()),
-        ),
-    }
-    let healthy = (Reason::HEALTHY, "no problems were found".into());
-    set(
-        ConditionType::Degraded,
-        problem.is_some(),
-        problem.clone().unwrap_or(healthy),
-    );
-    match pending {
-        Some(work) => set(
-            ConditionType::Ready,
-            false,
-            problem
-                .filter(|it| it.0 != Reason::AUTOSCALING_FAILED)
-                .unwrap_or(work),
-        ),
-        None => set(ConditionType::Ready, true, (Reason::AS_SPECIFIED, ready)),
-    }
-    if let Some(cause) = stalled {
-        set(ConditionType::Stalled, true, cause);
-    }
 }
 
 /// What keeps the resource from being Ready. The autoscaler's changes above its minimum do not.

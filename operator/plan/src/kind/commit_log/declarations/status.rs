@@ -2,17 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use quorate_api::commit_log::{ApplicationUser, DeclarationsStatus, DriftRepair};
-use quorate_api::{
-    CommitLog, CommitLogStatus, ConditionType, Status, TopicAccess, condition, set_condition,
-};
+use quorate_api::{CommitLog, CommitLogStatus, TopicAccess};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::file::{DeclarationsFile, spec_digest};
 use crate::fake::merge_patch;
+use crate::health::{Activity, Health, Readiness};
 use crate::kind::commit_log::users;
 use crate::{BoundClient, Decision, Event, Observed, ObservedMembers, Reason};
 
@@ -53,7 +50,6 @@ pub fn update(
     file: Option<&DeclarationsFile>,
     brokers: &ObservedMembers<'_>,
     observed: &Observed,
-    now: Timestamp,
     decision: &mut Decision<CommitLogStatus>,
 ) {
     let requested = requested(&observed.clients);
@@ -90,7 +86,7 @@ pub fn update(
         && decision.stage.is_some()
         && let Some(cause) = &status.pending
     {
-        withhold_ready(resource, cause, now, &mut decision.status.common);
+        withhold_ready(cause, &mut decision.health);
     }
 }
 
@@ -185,31 +181,11 @@ fn acknowledge(reports: &[Report], digest: Option<String>, status: &mut Declarat
 }
 
 /// A sync wave or `kubectl wait` must not pass before the topics exist.
-fn withhold_ready(resource: &CommitLog, cause: &str, now: Timestamp, status: &mut Status) {
-    if condition(&status.conditions, ConditionType::Ready).is_none_or(|it| it.status != "True") {
-        return;
-    }
-    // The stored conditions have the true transition times.
-    let stored = resource
-        .status
-        .as_ref()
-        .map_or(&[][..], |it| &it.common.conditions[..]);
-    for (type_, holds) in [
-        (ConditionType::Ready, false),
-        (ConditionType::Progressing, true),
-    ] {
-        let unchanged = condition(stored, type_).filter(|it| (it.status == "True") == holds);
-        let since = unchanged.map_or(Time(now), |it| it.last_transition_time.clone());
-        let generation = resource.metadata.generation;
-        set_condition(
-            &mut status.conditions,
-            type_,
-            holds,
-            Reason::WAITING.name(),
-            cause,
-            generation,
-            since,
-        );
+fn withhold_ready(cause: &str, health: &mut Health) {
+    if health.is_ready() {
+        let work = (Reason::WAITING, cause.to_owned());
+        health.activity = Activity::Busy(work.clone());
+        health.readiness = Readiness::NotReady(work);
     }
 }
 

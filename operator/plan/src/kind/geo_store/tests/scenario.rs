@@ -63,7 +63,11 @@ impl Scenario {
     }
 
     pub fn decide(&self) -> Decision<GeoStoreStatus> {
-        GeoStores::decide(&self.desired(), &self.observed, NOW)
+        let mut decision = GeoStores::decide(&self.desired(), &self.observed, NOW);
+        decision
+            .health
+            .write(&mut decision.status.common.conditions);
+        decision
     }
 
     /// Runs a ready member with a ring of three.

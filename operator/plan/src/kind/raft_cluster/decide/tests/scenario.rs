@@ -257,7 +257,7 @@ impl Scenario {
         }
     }
 
-    fn set(&mut self) -> &mut StatefulSet {
+    pub fn set(&mut self) -> &mut StatefulSet {
         self.observed.stateful_sets.get_mut(SET).unwrap()
     }
 
@@ -535,7 +535,11 @@ impl Scenario {
     }
 
     pub fn decide(&self) -> Decision<RaftClusterStatus> {
-        RaftClusters::decide(&self.desired(), &self.observed, now())
+        let mut decision = RaftClusters::decide(&self.desired(), &self.observed, now());
+        decision
+            .health
+            .write(&mut decision.status.common.conditions);
+        decision
     }
 
     /// Runs the whole decision `seconds` from now, and stores its status. Returns the reasons of its events.
@@ -557,8 +561,17 @@ impl Scenario {
     pub fn finish(&self) -> Value {
         let sets = self.observed.stateful_sets.values().cloned();
         let applied = Objects::applied(sets.map(Object::StatefulSet).collect());
-        let (desired, mut status) = (self.desired(), self.decide().status);
-        crate::pool::finish_status(&desired.pools, &applied, &mut status.common);
+        let Decision {
+            mut status,
+            mut health,
+            ..
+        } = self.decide();
+        crate::pool::finish_status(
+            &self.desired().pools,
+            &applied,
+            &mut status.common,
+            &mut health,
+        );
         status.json()
     }
 
@@ -566,7 +579,7 @@ impl Scenario {
     pub fn invalid(&self) -> Value {
         let kind = Erased::<RaftClusters>::new();
         let status = kind.invalid_status(&self.resource, &[], &self.observed, now());
-        status.unwrap().json()
+        status.unwrap().0.json()
     }
 
     /// The resource's SLOs.

@@ -1,6 +1,7 @@
 //! Tests of the deadline of waits, of pods that do not start, and of a voter that cannot reach its learner.
 
 use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use quorate_wire::{BackupProgress, ConnectionError};
 use serde_json::{Value, json};
 
@@ -151,6 +152,22 @@ fn a_known_cause_keeps_its_reason_and_gains_the_connection_error() {
         1,
         "{message}"
     );
+}
+
+#[test]
+fn a_stateful_set_that_stays_terminating_is_the_cause_of_a_lost_quorum() {
+    let mut formed = Scenario::formed(3);
+    formed.reconcile_after(0);
+    formed.set().metadata.deletion_timestamp = Some(Time(now()));
+    formed.observed.pods.clear();
+    formed.observed.members.clear();
+    for seconds in [1, 3600] {
+        let message = expect(&mut formed, seconds, "StatefulSetTerminating");
+        assert!(message.contains("demo-rcl is being deleted"), "{message}");
+        assert_eq!(stored(&formed, "Ready")["reason"], "StatefulSetTerminating");
+    }
+    formed.set().metadata.deletion_timestamp = None;
+    expect(&mut formed, 3601, "NoLeader");
 }
 
 #[test]
