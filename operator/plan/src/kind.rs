@@ -884,7 +884,6 @@ where
     fn migrate(&self, resource: &mut Value, objects: StoredObjects<'_>) {
         restore_adoption(resource, objects.stateful_sets, objects.claims);
         lost_status::restore_record(resource, &Vec::from_iter(objects.stateful_sets.values()));
-        overlap::mount::migrate(resource, objects.stateful_sets.values());
         tls_transition::restore(resource, objects.stateful_sets);
         stored_defaults::migrate(resource, objects.stateful_sets.values(), K::former_defaults);
         recorded_spec::migrate(self, resource);

@@ -141,8 +141,6 @@ reasons! {
     pub(crate) SPREADING = "Spreading",
     pub(crate) SPREAD_VIOLATED = "SpreadViolated",
     pub(crate) STATEFUL_SET_TERMINATING = "StatefulSetTerminating",
-    pub(crate) STATEFUL_SET_TERMINATING = "StatefulSetTerminating",
-    pub(crate) UNSUPPORTED_SETTING = "UnsupportedSetting",
     pub(crate) UNSUPPORTED_VERSION = "UnsupportedVersion",
     pub(crate) UNUSABLE_AMOUNT = "UnusableAmount",
     pub(crate) UPDATING_JOB = "UpdatingJob",

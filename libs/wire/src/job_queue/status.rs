@@ -21,9 +21,8 @@ pub struct SchedulerStatus {
     pub running_jobs: u64,
     /// The number of workers that each pool needs. Workers at higher ordinals are drained.
     pub needed_workers: BTreeMap<String, u32>,
-    /// The rollout that the leader applies. Absent in release 3, which cannot drain for one.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub rollout: Option<WorkerRollout>,
+    /// The rollout that the leader applies.
+    pub rollout: WorkerRollout,
     /// The workers that are busy, unhealthy or cordoned, by `POOL-ORDINAL`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub workers: BTreeMap<String, WorkerStatus>,

@@ -35,7 +35,7 @@ pub enum ConditionType {
     DataReset,
     /// A failover of the last hour may have lost acknowledged writes. Absent unless true.
     LossyFailover,
-    /// Members accept a replaced password. False if they are too old for that, and otherwise absent.
+    /// Members accept a replaced password. Absent unless true.
     PasswordOverlap,
     /// Authentication is being turned on, and members still serve anonymous clients. Absent unless true.
     AnonymousAccess,
@@ -107,10 +107,6 @@ pub struct Status {
     /// The Secret that keeps bound clients working while a password changes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overlap: Option<OverlapStatus>,
-    /// The images whose pods do not mount the Secret of `overlap`, because adding it would restart them. See the upgrade
-    /// guide.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub images_without_overlap: Vec<String>,
     /// How many pods there are.
     #[serde(default)]
     pub replicas: i32,

@@ -88,7 +88,4 @@ pub struct JobQueuePoolStatus {
     /// Set if the pool offers more than its pods request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
-    /// Whether neither of `capacity` and `resources` follows the other. See the upgrade guide.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub legacy_sizing: bool,
 }

@@ -15,7 +15,7 @@ use serde_json::Value;
 
 pub use clients::BoundClient;
 pub(crate) use clients::{ca_digest, lagging};
-pub(crate) use protocol::{Protocol, SECURITY_PROTOCOL_ENTRY, STREAMS_VARIABLE};
+pub(crate) use protocol::{Protocol, SECURITY_PROTOCOL_ENTRY};
 
 use crate::common::auth::PASSWORD_VOLUME;
 use crate::common::hosts::pod_host;

@@ -5,9 +5,6 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use super::{Auth, Binding, CA_ENTRY};
 use crate::APP;
 
-/// Release 0.4 did not set this variable.
-pub(crate) const STREAMS_VARIABLE: &str = "AWS_ENDPOINT_URL_DYNAMODB_STREAMS";
-
 /// The entry that tells a Kafka client which of the other entries it needs.
 pub(crate) const SECURITY_PROTOCOL_ENTRY: &str = "security-protocol";
 
@@ -65,7 +62,7 @@ impl Binding {
             }
             Protocol::DynamoDb => {
                 self.set("AWS_ENDPOINT_URL_DYNAMODB", "dynamodb-uri", &uri);
-                self.set(STREAMS_VARIABLE, "dynamodb-uri", &uri);
+                self.set("AWS_ENDPOINT_URL_DYNAMODB_STREAMS", "dynamodb-uri", &uri);
                 // An access key's ID is its key in the Secret. AWS clients need a key and a
                 // region, even if the server checks neither.
                 self.set("AWS_ACCESS_KEY_ID", "access-key-id", "password");

@@ -49,10 +49,9 @@ pub struct Owner {
     adopted_uid: Option<String>,
     /// `spec.inheritedMetadata`.
     pub(crate) inherited: InheritedMetadata,
-    /// See [`Status::images_without_overlap`].
-    pub(crate) images_without_overlap: Vec<String>,
     /// Whether the members' claims outlive the resource.
     pub(crate) retains_claims: bool,
+    has_been_ready: bool,
 }
 
 impl Owner {
@@ -84,8 +83,8 @@ impl Owner {
             adopted_cluster_id: None,
             adopted_uid: None,
             inherited,
-            images_without_overlap: Vec::new(),
             retains_claims: false,
+            has_been_ready: false,
         }
     }
 
@@ -149,9 +148,8 @@ impl Owner {
     pub(crate) fn read_status(&mut self, status: &Status) {
         self.adopted_cluster_id
             .clone_from(&status.adopted_cluster_id);
-        self.images_without_overlap
-            .clone_from(&status.images_without_overlap);
         self.adopted_uid.clone_from(&status.adopted_uid);
+        self.has_been_ready = status.stable.is_some();
     }
 
     /// The selector of a pool's pods. It must never change, because a StatefulSet's selector is immutable.
@@ -213,12 +211,16 @@ impl Owner {
     }
 
     /// The metadata of a generated Secret, with the inherited entries and the owner of `wanted`.
+    ///
+    /// A Secret without an owner gets one only once the resource has been Ready. Until then it may
+    /// belong to the orphaned pods or retained claims of an earlier resource, and must not be
+    /// deleted with this one.
     pub(crate) fn updated_meta(&self, live: &ObjectMeta, wanted: &ObjectMeta) -> ObjectMeta {
         let mut meta = inherited::with_inherited(live.clone(), wanted);
         let mut owners = meta.owner_references.take().unwrap_or_default();
         match &wanted.owner_references {
             None => owners.retain(|it| it.uid != self.uid),
-            Some(wanted) if owners.is_empty() => owners.clone_from(wanted),
+            Some(wanted) if owners.is_empty() && self.has_been_ready => owners.clone_from(wanted),
             Some(_) => {}
         }
         meta.owner_references = (!owners.is_empty()).then_some(owners);

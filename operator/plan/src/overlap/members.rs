@@ -38,16 +38,10 @@ impl<'a> ServingMember<'a> {
         self.status?.overlap_revision
     }
 
-    /// Whether its pod or its binary is from before release 0.5.0.
-    pub fn is_too_old(&self) -> bool {
-        mount::is_lacking(self.pod)
-            || mount::is_mounted(self.pod) && self.status.is_some() && self.revision().is_none()
-    }
-
     /// A member that is down gets no requests, and reads the Secret when it starts. Waiting for it
     /// would run into the cap, which cuts the clients off.
     pub fn lags(&self, revision: i64) -> bool {
         let is_down = self.status.is_none() && !self.is_ready && mount::is_mounted(self.pod);
-        !is_down && !self.is_too_old() && self.revision() != Some(revision)
+        !is_down && self.revision() != Some(revision)
     }
 }

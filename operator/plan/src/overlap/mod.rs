@@ -86,7 +86,7 @@ impl<'a> Rotation<'a> {
         let pool = &self.pools[0];
         let name = mount::secret_name(&pool.owner);
         let members = ServingMember::all(self.pools, self.observed);
-        let is_active = self.is_wanted() && !members.iter().any(ServingMember::is_too_old);
+        let is_active = self.is_wanted();
         let (login, loaded) = pool.upstream.as_ref().map(|it| it.resolve(reader)).unzip();
         let login = login.flatten();
         // The operator polls what it reads, and most resources have no such Secret.
@@ -277,9 +277,6 @@ impl<'a> Rotation<'a> {
         members: &[ServingMember<'_>],
         holders: &Holders<'_>,
     ) -> Option<Phase> {
-        if let Some(old) = names(members, |it| it.is_too_old()).filter(|_| self.is_wanted()) {
-            return Some(Phase::MembersTooOld(old));
-        }
         let rotating = state.rotating();
         if rotating.is_empty() {
             return self.ending(ConditionType::PasswordOverlap, state, members);

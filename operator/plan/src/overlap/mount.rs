@@ -1,14 +1,11 @@
 //! Which pods check passwords, and how they mount the overlap Secret.
 
-use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{
     EnvVar, PodSpec, SecretProjection, SecretVolumeSource, Volume, VolumeMount,
 };
-use serde_json::{Value, json};
 
 use super::state::FILE;
 use crate::common::auth::{ACL_VOLUME, CLIENT_CA_VOLUME, PASSWORD_VOLUME, USERS_VOLUME};
-use crate::common::owner::IMAGE;
 use crate::pool::build::mounted_tokens;
 use crate::{Owner, Pool};
 
@@ -21,9 +18,9 @@ pub(crate) fn secret_name(owner: &Owner) -> String {
     owner.base_name() + "-overlap"
 }
 
-/// The path is a variable, which an older image ignores. It then accepts less, not more.
-pub(crate) fn add_to(pod: &mut PodSpec, owner: &Owner, image: &str) {
-    if !is_lacking(pod) || owner.images_without_overlap.iter().any(|it| it == image) {
+/// Mounts the Secret in a pod that checks or sends a password.
+pub(crate) fn add_to(pod: &mut PodSpec, owner: &Owner) {
+    if !serves_clients(pod) || !checks_passwords(pod) && !sends_password(pod) {
         return;
     }
     pod.volumes.get_or_insert_default().push(Volume {
@@ -53,35 +50,6 @@ pub(crate) fn add_to(pod: &mut PodSpec, owner: &Owner, image: &str) {
     });
 }
 
-/// Sets `status.imagesWithoutOverlap` from the StatefulSets of an earlier operator.
-pub(crate) fn migrate<'a>(resource: &mut Value, sets: impl Iterator<Item = &'a StatefulSet>) {
-    let images = sets.filter_map(|set| {
-        let template = &set.spec.as_ref()?.template;
-        let pod = template.spec.as_ref().filter(|pod| is_lacking(pod))?;
-        // With the variable, this operator wrote the template: the missing volume is drift.
-        let mut variables = pod.containers.first()?.env.iter().flatten();
-        if variables.any(|it| it.name == VARIABLE) {
-            return None;
-        }
-        let annotations = template.metadata.as_ref()?.annotations.as_ref();
-        let annotated = annotations.and_then(|it| it.get(IMAGE));
-        annotated
-            .or(pod.containers.first()?.image.as_ref())
-            .cloned()
-    });
-    let mut images: Vec<_> = images.collect();
-    if !images.is_empty() && resource["status"]["imagesWithoutOverlap"].is_null() {
-        // A rollout that is under way may return to it.
-        images.extend(
-            resource["status"]["stable"]["image"]
-                .as_str()
-                .map(str::to_owned),
-        );
-        images.dedup();
-        resource["status"]["imagesWithoutOverlap"] = json!(images);
-    }
-}
-
 pub(super) fn is_mounted(pod: &PodSpec) -> bool {
     has_volume(pod, &[VOLUME])
 }
@@ -92,11 +60,6 @@ pub(super) fn serves_clients(pod: &PodSpec) -> bool {
         .iter()
         .flat_map(|it| it.ports.iter().flatten());
     ports.any(|port| port.name.as_deref() == Some("client"))
-}
-
-/// Whether a pod checks or sends a password, and does not mount the Secret.
-pub(super) fn is_lacking(pod: &PodSpec) -> bool {
-    serves_clients(pod) && (checks_passwords(pod) || sends_password(pod)) && !is_mounted(pod)
 }
 
 /// Whether a pod asks clients for no credentials at all.

@@ -12,7 +12,6 @@ pub(super) enum Phase {
     WaitingForMembers(String),
     WaitingForClients(String),
     Ending(String),
-    MembersTooOld(String),
 }
 
 /// The status fields of one step.
@@ -26,7 +25,7 @@ pub struct OverlapReport {
 impl OverlapReport {
     /// Whether time alone may end the overlap.
     pub fn is_in_progress(&self) -> bool {
-        self.anonymous.is_some() || !matches!(self.password, None | Some(Phase::MembersTooOld(_)))
+        self.anonymous.is_some() || self.password.is_some()
     }
 
     pub fn write_to(self, status: &mut Status, now: Timestamp) {
@@ -48,7 +47,6 @@ impl OverlapReport {
                 remove_condition(&mut status.conditions, type_);
                 continue;
             };
-            let holds = !matches!(phase, Phase::MembersTooOld(_));
             let (reason, message) = match phase {
                 Phase::WaitingForMembers(names) => (
                     "WaitingForMembers",
@@ -64,18 +62,12 @@ impl OverlapReport {
                     "Ending",
                     format!("{what}: waiting for {names} to stop accepting that"),
                 ),
-                Phase::MembersTooOld(names) => (
-                    "MembersTooOld",
-                    format!(
-                        "{names} cannot accept two passwords, so a new one fails requests of bound clients: roll out a new image of 0.5.0 or later"
-                    ),
-                ),
             };
             let generation = status.observed_generation;
             set_condition(
                 &mut status.conditions,
                 type_,
-                holds,
+                true,
                 reason,
                 &message,
                 generation,

@@ -225,14 +225,6 @@ fn a_recreated_secret_overlaps_until_the_last_client_is_deleted() {
 }
 
 #[test]
-fn old_members_are_reported_and_not_waited_for() {
-    let mut it = Scenario::new();
-    it.report(&PODS[..1], None);
-    it.set_password("b");
-    it.expect("", "b", "MembersTooOld");
-}
-
-#[test]
 fn only_a_resource_that_was_open_allows_anonymous_clients() {
     for (before, is_open) in [
         (json!({ "auth": { "anonymous": true } }), true),

@@ -93,23 +93,6 @@ fn workers_out_of_service_are_reported_while_the_resource_stays_ready() {
 }
 
 #[test]
-fn a_pool_of_release_3_keeps_its_requests() {
-    let mut old = resource(kind(), &[1, 1], 1);
-    old["spec"]["workerPools"][0]["capacity"] = json!({ "cpu": 64 });
-    old["status"] = json!({ "workerPools": [{ "name": "worker", "legacySizing": true }] });
-    let (status, state) = settled(kind(), old.clone(), InitialState::default());
-    let warning = status["workerPools"][0]["warning"].as_str().unwrap();
-    assert!(
-        warning.contains("offers cpu 64 but requests 200m"),
-        "{warning}"
-    );
-    old["status"] = status;
-    old["status"]["workerPools"] = json!([{ "name": "worker" }]);
-    let result = of(kind(), old, state);
-    assert_eq!((result.objects, result.actions), (vec![], vec![]));
-}
-
-#[test]
 fn an_unusable_capacity_that_already_runs_is_managed_with_a_warning() {
     let (mut next, state) = upgraded(kind(), &[1, 1]);
     let mut running: Value =

@@ -104,7 +104,7 @@ where
         &member_sets,
         &result.step,
         report
-            .and_then(|(_, report)| status::warning(&valid.policy, &report))
+            .and_then(|(_, report)| status::warning(&report))
             .or_else(|| status::unusable_amounts(valid)),
         resource.metadata.generation,
         &mut status.common,

@@ -68,9 +68,7 @@ impl<'s, 'a> Drain<'s, 'a> {
             }
             return Step::default();
         };
-        let Some(applied) = &report.rollout else {
-            return self.without_drain_support(report, &pod);
-        };
+        let applied = &report.rollout;
         let worker = worker_name(&pool.pool.name.name, ordinal);
         let jobs = self.jobs_on(&worker);
         if member.is_terminating() || !is_up && jobs.is_none() {
@@ -119,32 +117,6 @@ impl<'s, 'a> Drain<'s, 'a> {
             Reason::UPGRADING,
             format!("the restart of {pod} interrupts jobs: {}", list(jobs)),
         )
-    }
-
-    /// A leader of release 3 cannot drain. During a canary step, an upgraded scheduler can.
-    fn without_drain_support(&self, report: &SchedulerStatus, pod: &str) -> Step {
-        if report.running_jobs == 0 {
-            return Step::default();
-        }
-        let view = self.schedulers.view();
-        let level = |ordinal| {
-            view.member(ordinal)
-                .status
-                .map(|status| status.feature_level)
-        };
-        let leader_level = self.schedulers.leader().and_then(level);
-        let mut members = view.members.values();
-        let upgraded =
-            members.find(|member| view.is_updated(member) && level(member.ordinal) > leader_level);
-        let Some(upgraded) = upgraded else {
-            let message =
-                format!("{pod} restarts without a drain, which the schedulers' release lacks");
-            return Step::event(Reason::UPGRADING, message);
-        };
-        let message = format!("moving leadership to an upgraded scheduler, which can drain {pod}");
-        self.schedulers
-            .transfer_leadership_to(upgraded)
-            .and(Step::waits(Reason::UPGRADING, message))
     }
 
     /// Whether the rollout is draining a busy worker, which may take hours.
@@ -255,7 +227,7 @@ impl<'s, 'a> Drain<'s, 'a> {
     }
 
     fn applied(&self) -> Option<&WorkerRollout> {
-        self.report.as_ref()?.rollout.as_ref()
+        Some(&self.report.as_ref()?.rollout)
     }
 
     fn jobs_on(&self, worker: &str) -> Option<&WorkerStatus> {

@@ -76,7 +76,6 @@ impl StatefulKind for JobQueues {
 
     fn migrate(resource: &mut Value, objects: StoredObjects<'_>) {
         workers::restore_status(resource, objects);
-        sizing::mark_legacy_pools(resource, objects);
     }
 
     fn convert_recorded_spec(spec: &mut Value) {

@@ -4,16 +4,12 @@
 //! would not fit small nodes as a request, and the default request would fit no job as a capacity.
 
 use quorate_api::job_queue::JobQueueResources;
-use quorate_api::{JobQueue, JobQueueWorkerPool, Resources, quantity};
-use quorate_wire::job_queue::{Amounts, CPU, MEMORY};
-use serde::Deserialize;
+use quorate_api::{JobQueueWorkerPool, Resources, quantity};
+use quorate_wire::job_queue::{CPU, MEMORY};
 use serde_json::{Value, json};
 
-use super::constants::CAPACITY_VARIABLE;
+use crate::FormerDefault;
 use crate::common::canonical;
-use crate::common::owner::component;
-use crate::lost_status::is_marked;
-use crate::{FormerDefault, StoredObjects};
 
 /// The pool with the missing one of `capacity` and `resources` derived from the other. `shared` is
 /// `spec.resources`.
@@ -86,62 +82,6 @@ pub(super) fn overcommit(pool: &JobQueueWorkerPool, resources: &Resources) -> Op
             excess.join(", and ")
         )
     })
-}
-
-/// Marks the pools that run without derived values, as release 3 created them. Larger requests
-/// might fit no node, and a smaller capacity might fit no queued job.
-pub(super) fn mark_legacy_pools(resource: &mut Value, objects: StoredObjects<'_>) {
-    let Ok(JobQueue { spec, .. }) = JobQueue::deserialize(&*resource) else {
-        return;
-    };
-    let size = |pool: &JobQueueWorkerPool| {
-        let resources = pool.resources.as_ref().unwrap_or(&spec.resources);
-        Some((capacity(pool)?, canonical::resources(resources).requests))
-    };
-    let live_size = |pool: &str, is_restored: bool| {
-        let mut sets = objects.stateful_sets.values();
-        let set = sets.find(|set| component(&set.metadata) == Some(pool))?;
-        // Since 0.7.0 a pool can also have such a size because an earlier spec stated it.
-        if is_marked(&set.metadata) && !is_restored {
-            return None;
-        }
-        let containers = &set.spec.as_ref()?.template.spec.as_ref()?.containers;
-        containers.iter().find_map(|container| {
-            let variable = container
-                .env
-                .iter()
-                .flatten()
-                .find(|it| it.name == CAPACITY_VARIABLE)?;
-            let capacity: Amounts = variable.value.as_ref()?.parse().ok()?;
-            let requests = container
-                .resources
-                .as_ref()
-                .and_then(|it| it.requests.clone());
-            Some((capacity, requests.unwrap_or_default()))
-        })
-    };
-    let recorded = resource
-        .pointer_mut("/status/workerPools")
-        .and_then(Value::as_array_mut);
-    for status in recorded.into_iter().flatten() {
-        // The entry of a lost status has only its name.
-        let is_restored = status.as_object().is_some_and(|it| it.len() == 1);
-        if let Some(pool) = spec
-            .worker_pools
-            .iter()
-            .flatten()
-            .find(|pool| status["name"] == pool.name)
-            && size(pool) != size(&derive(pool, &spec.resources))
-            && size(pool) == live_size(&pool.name, is_restored)
-        {
-            status["legacySizing"] = true.into();
-        }
-    }
-}
-
-fn capacity(pool: &JobQueueWorkerPool) -> Option<Amounts> {
-    let pairs = pool.capacity_or_default().iter();
-    Amounts::parse(pairs.map(|(name, amount)| (name.as_str(), amount.0.as_str()))).ok()
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! The JobQueue fields of a resource's status.
 
 use quorate_api::{ConditionType, JobQueue, JobQueuePoolStatus, JobQueueStatus};
-use quorate_wire::job_queue::{Policy, SchedulerStatus};
+use quorate_wire::job_queue::SchedulerStatus;
 
 use super::sizing;
 use super::validate::ValidJobQueue;
@@ -46,7 +46,6 @@ pub(super) fn report(
             name: workers.spec.name,
             replicas: observed.count_pods(|_| true),
             warning: old.and_then(|old| old.warning.clone()),
-            legacy_sizing: old.is_some_and(|old| old.legacy_sizing),
             ..JobQueuePoolStatus::default()
         };
         for member in observed.members.values() {
@@ -89,12 +88,7 @@ pub(super) fn report_overcommit(valid: &ValidJobQueue, status: &mut JobQueueStat
 }
 
 /// A cause for `Degraded` that neither affects `Ready` nor stops a rollout, which may be its fix.
-pub(super) fn warning(policy: &Policy, report: &SchedulerStatus) -> Option<ReasonMessage> {
-    if report.rollout.is_none() {
-        let field = field_after_release_3(policy)?;
-        let message = format!("the schedulers' release ignores {field}: upgrade spec.image");
-        return Some((Reason::UNSUPPORTED_SETTING, message));
-    }
+pub(super) fn warning(report: &SchedulerStatus) -> Option<ReasonMessage> {
     let workers = report.workers.iter();
     let mut unhealthy = workers.filter_map(|(name, worker)| Some((name, worker.problem.as_ref()?)));
     let (name, problem) = unhealthy.next()?;
@@ -112,38 +106,6 @@ pub(super) fn warning(policy: &Policy, report: &SchedulerStatus) -> Option<Reaso
 pub(super) fn unusable_amounts(valid: &ValidJobQueue) -> Option<ReasonMessage> {
     let amounts = &valid.unusable_amounts;
     (!amounts.is_empty()).then(|| (Reason::UNUSABLE_AMOUNT, amounts.join("; ")))
-}
-
-fn field_after_release_3(policy: &Policy) -> Option<&'static str> {
-    let default = Policy::default();
-    let tenants = || policy.tenants.iter();
-    // Release 3 behaves as with a timeout of 0.
-    let has_drain_timeout =
-        ![0, default.drain_timeout_seconds].contains(&policy.drain_timeout_seconds);
-    let fields = [
-        ("webhooks", !policy.webhooks.is_empty()),
-        ("pricing", !policy.prices.is_empty()),
-        (
-            "tenants[].secrets",
-            tenants().any(|it| !it.secrets.is_empty()),
-        ),
-        (
-            "tenants[].volumes",
-            tenants().any(|it| !it.volumes.is_empty()),
-        ),
-        ("scheduling.drainTimeoutSeconds", has_drain_timeout),
-        (
-            "scheduling.maxLostAttempts",
-            policy.max_lost_attempts != default.max_lost_attempts,
-        ),
-        (
-            "limits.maxFileBytes",
-            policy.max_file_bytes != default.max_file_bytes,
-        ),
-    ];
-    fields
-        .into_iter()
-        .find_map(|(field, is_set)| is_set.then_some(field))
 }
 
 /// Adds the number of cordoned workers to `Ready`. A cordon is deliberate, so it degrades nothing.

@@ -30,19 +30,7 @@ pub(super) fn workers(resource: &JobQueue) -> Vec<Workers> {
         .status
         .iter()
         .flat_map(|status| &status.worker_pools);
-    let sized = |pool: &JobQueueWorkerPool| {
-        if recorded
-            .clone()
-            .any(|it| it.name == pool.name && it.legacy_sizing)
-        {
-            pool.clone()
-        } else {
-            sizing::derive(pool, &resource.spec.resources)
-        }
-    };
-    let removed = recorded
-        .clone()
-        .filter(|pool| listed.iter().all(|listed| listed.name != pool.name));
+    let removed = recorded.filter(|pool| listed.iter().all(|listed| listed.name != pool.name));
     let removed = removed.map(|pool| {
         (
             JobQueueWorkerPool {
@@ -54,7 +42,7 @@ pub(super) fn workers(resource: &JobQueue) -> Vec<Workers> {
     });
     let all = listed
         .iter()
-        .map(|pool| (sized(pool), false))
+        .map(|pool| (sizing::derive(pool, &resource.spec.resources), false))
         .chain(removed);
     all.filter_map(|(spec, is_removed)| {
         let name = ShortName::new(&spec.name)?;

@@ -11,7 +11,7 @@ use sha2::{Digest, Sha256};
 use super::uses::{Connection, access, is_copy, mounted_secrets, pending_grant, secret_name};
 use super::validate::ValidWebApp;
 use super::{config_sources, monitoring, network, pod, workload};
-use crate::binding::{STREAMS_VARIABLE, generated_user};
+use crate::binding::generated_user;
 use crate::digest::short;
 use crate::pool::check_error_budget;
 use crate::{
@@ -113,9 +113,7 @@ impl<'a> Plan<'a> {
 
     /// The template carries a digest of itself and of all that its pods read, so a change rolls them.
     fn build_template(&mut self, reader: &mut DependencyReader<'_>) {
-        self.template = self
-            .unchanged_legacy_template()
-            .unwrap_or_else(|| pod::template(self.app, &self.connections));
+        self.template = pod::template(self.app, &self.connections);
         let own = template_digest(&self.template);
         match config_sources::digest(&self.template, reader) {
             Ok(data) => {
@@ -124,18 +122,6 @@ impl<'a> Plan<'a> {
             }
             Err(cause) => self.hold = Some(Hold::Dependency(cause)),
         }
-    }
-
-    /// The template without [`STREAMS_VARIABLE`], if the workload runs exactly that. An operator
-    /// upgrade must not restart pods, so the variable waits for the next change of the template.
-    fn unchanged_legacy_template(&self) -> Option<Value> {
-        let live = self.live_template_digest()?;
-        let mut connections = self.connections.clone();
-        for connection in &mut connections {
-            connection.binding.variables.remove(STREAMS_VARIABLE);
-        }
-        let template = pod::template(self.app, &connections);
-        (template_digest(&template) == live).then_some(template)
     }
 
     fn live_template_digest(&self) -> Option<&str> {
@@ -366,7 +352,7 @@ impl<'a> Plan<'a> {
 }
 
 /// The first half of a template's [`CONFIG_HASH`].
-pub(super) fn template_digest(template: &Value) -> String {
+fn template_digest(template: &Value) -> String {
     short(Sha256::new_with_prefix(template.to_string()))
 }
 

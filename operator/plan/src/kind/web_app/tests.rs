@@ -6,12 +6,9 @@ use quorate_api::cases::Case;
 use serde_json::{Value, json};
 
 use super::WebApps;
-use super::plan::template_digest;
-use super::validate::object;
-use crate::binding::STREAMS_VARIABLE;
 use crate::{
-    APPLICATION_TYPES, Action, AnyKind, Argo, CONFIG_HASH, DependencyKey, Env, ErrorBudget,
-    IGNORE_BLOCKERS, Object, Observed, Platform, stateful_kinds,
+    APPLICATION_TYPES, Action, AnyKind, Argo, DependencyKey, Env, ErrorBudget, IGNORE_BLOCKERS,
+    Object, Observed, Platform, stateful_kinds,
 };
 
 fn env() -> Env {
@@ -251,36 +248,46 @@ fn the_shortest_manifest_of_every_kind_publishes_a_generated_password_and_the_ca
 }
 
 #[test]
-fn the_streams_variable_waits_for_the_next_change_of_a_running_application() {
+fn an_orphaned_secret_gets_its_new_owner_only_once_that_has_been_ready() {
+    let uses = json!([{ "kind": "CommitLog", "name": "s", "access": { "write": ["a"] } }]);
+    let app = (
+        &WebApps as &dyn AnyKind,
+        json!({ "image": "a", "uses": uses }),
+    );
+    let stores = stateful_kinds().iter().map(|kind| {
+        let mut spec = kind.example().sized(&[]);
+        if kind.names().kind == "StreamProcessor" {
+            spec["commitLog"] = json!({ "name": "s", "generateUser": true });
+        }
+        (*kind, spec)
+    });
+    let mut tested = Vec::new();
+    for (kind, spec) in stores.chain([app]) {
+        let mut new = resource("new", spec);
+        let secrets = |it: &Value| kind.validate(it, &env()).unwrap().token_secrets();
+        let before = secrets(&new);
+        new["status"] = json!({ "stable": { "image": "a" } });
+        for (before, after) in before.iter().zip(secrets(&new)) {
+            let mut orphan = before.build([0; 32]).metadata;
+            let Some(owners) = orphan.owner_references.take() else {
+                continue;
+            };
+            assert_eq!(before.updated_metadata(&orphan), None, "{kind:?}");
+            let updated = after.updated_metadata(&orphan).unwrap();
+            assert_eq!(updated.owner_references, Some(owners), "{kind:?}");
+            tested.push(kind.names().kind.as_str());
+        }
+    }
+    assert!(tested.contains(&"StreamProcessor") && tested.contains(&"WebApp"));
+}
+
+#[test]
+fn streams_have_the_endpoint_of_their_tables() {
     let mut it = using("KvStore");
     it.store("kvstores", json!({}));
     it.settle();
     let url = it.variable("AWS_ENDPOINT_URL_DYNAMODB");
-    assert_eq!(it.variable(STREAMS_VARIABLE), url);
-
-    // The Deployment as release 0.4 wrote it.
-    let mut old = it.template();
-    let variables = old["spec"]["containers"][0]["env"].as_array_mut().unwrap();
-    variables.retain(|variable| variable["name"] != STREAMS_VARIABLE);
-    let annotations = old["metadata"]["annotations"].as_object_mut().unwrap();
-    let hash = annotations.remove(CONFIG_HASH).unwrap();
-    let (_, data) = hash.as_str().unwrap().split_once('-').unwrap();
-    let hash = format!("{}-{data}", template_digest(&old));
-    old["metadata"]["annotations"][CONFIG_HASH] = json!(hash);
-    let mut live = it.object("Deployment", "shop-web");
-    live["spec"]["template"] = old.clone();
-    let metadata = serde_json::from_value(live["metadata"].take()).unwrap();
-    it.remove("Deployment", "shop-web");
-    it.observed
-        .objects
-        .push(object("Deployment", metadata, live["spec"].take()));
-
-    it.app["spec"]["replicas"] = json!(2);
-    it.settle();
-    assert_eq!(it.template(), old);
-    it.app["spec"]["image"] = json!("shop:2");
-    it.settle();
-    assert_eq!(it.variable(STREAMS_VARIABLE), url);
+    assert_eq!(it.variable("AWS_ENDPOINT_URL_DYNAMODB_STREAMS"), url);
 }
 
 #[test]

@@ -110,7 +110,7 @@ fn template(pool: &Pool, stage: &PoolStage, config: &ConfigMap, env: &Env) -> Po
     tracing::add_to(&mut spec, pool);
     backup::add_to(&mut spec, &pool.backup, CONFIG);
     mounts::add_to(&mut spec, &pool.mounts);
-    overlap::mount::add_to(&mut spec, owner, &release.image);
+    overlap::mount::add_to(&mut spec, owner);
     let template = PodTemplateSpec {
         metadata: Some(ObjectMeta {
             labels: Some(labels),

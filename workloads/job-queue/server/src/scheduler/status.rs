@@ -52,7 +52,7 @@ impl StatusSource for Status {
                     .map(|queue| queue.running_jobs as u64)
                     .sum(),
                 needed_workers: report.needed_workers.clone(),
-                rollout: Some(report.rollout.clone()),
+                rollout: report.rollout.clone(),
                 workers: bounded_workers(report),
             };
             status.kind_status = serde_json::to_value(own).ok();

@@ -20,8 +20,6 @@ pub const NAME: &str = "declarations.json";
 pub struct DeclarationsFile {
     /// Identifies the content apart from its version, which any edit of the spec raises.
     pub digest: String,
-    /// Whether a topic has a replication factor, which brokers before 0.6.0 would ignore.
-    pub has_replication_factor: bool,
     content: String,
     /// The generated users.
     applications: Vec<String>,
@@ -63,10 +61,6 @@ impl DeclarationsFile {
         content["version"] = json!(version.saturating_add_signed(recorded.revision));
         Some(Self {
             digest,
-            has_replication_factor: spec
-                .declared_topics
-                .iter()
-                .any(|it| it.replication_factor.is_some()),
             content: content.to_string(),
             applications,
         })

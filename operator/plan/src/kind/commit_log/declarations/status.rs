@@ -20,8 +20,8 @@ struct Report {
     digest: String,
     pending_topics: Vec<String>,
     pending_users: Vec<String>,
-    /// By topic. Brokers before 0.6.0 do not report it.
-    partitions_to_move: Option<BTreeMap<String, u64>>,
+    /// By topic.
+    partitions_to_move: BTreeMap<String, u64>,
     error: Option<String>,
     last_repair: Option<DriftRepair>,
 }
@@ -29,7 +29,7 @@ struct Report {
 impl Report {
     /// Describes the work on topics that remains. Moves come first, because they take longest.
     fn pending_topic(&self) -> Option<String> {
-        let moves = self.partitions_to_move.iter().flatten();
+        let moves = self.partitions_to_move.iter();
         let Some((name, _)) = moves.clone().next() else {
             let name = self.pending_topics.first()?;
             return Some(format!("applying the topic {name}"));
@@ -134,19 +134,10 @@ fn reports(
             continue;
         };
         let name = brokers.pod_name(broker.ordinal);
-        let report = Report::deserialize(&status["declarations"]).map_err(|_| {
-            format!(
-                "{name} cannot apply declared topics and users: roll out an image of 0.5.0 or later"
-            )
-        })?;
+        let report = Report::deserialize(&status["declarations"]).unwrap_or_default();
         if file.is_none_or(|it| it.digest != report.digest) {
             return Err(format!(
                 "waiting for {name} to load the declared topics and users"
-            ));
-        }
-        if file.is_some_and(|it| it.has_replication_factor) && report.partitions_to_move.is_none() {
-            return Err(format!(
-                "{name} cannot apply replicationFactor: roll out an image of 0.6.0 or later"
             ));
         }
         reports.push(report);
