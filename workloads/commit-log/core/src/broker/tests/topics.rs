@@ -229,3 +229,19 @@ fn a_request_and_the_metadata_have_size_limits() {
     assert!(error == ErrorCode::POLICY_VIOLATION && message.contains("4 MiB"));
     assert_eq!(lab.broker.forwarded_bytes, 0);
 }
+
+#[test]
+fn acls_count_towards_the_size_of_the_metadata() {
+    let mut lab = Harness::with_peers(&[&[7]]);
+    lab.publish(|it| {
+        let bindings = (0..5000).map(|at| (format!("{at:01000}"), Default::default()));
+        Arc::make_mut(&mut it.acls).by_name.extend(bindings);
+    });
+    let mut request = create_topic("u", &[&[8]]);
+    request.topics[0].settings = vec![ConfigEntry {
+        name: "leader.replication.throttled.replicas".into(),
+        value: Some(vec!["0:1"; 8000].join(",")),
+    }];
+    let result = lab.call(7, &request).topics.remove(0);
+    assert!(result.message.unwrap().contains("4 MiB"));
+}
