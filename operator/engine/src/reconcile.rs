@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use quorate_api::UNOBSERVED_GENERATION;
+use quorate_plan::slo::{PodCounts, ResourceState};
 use quorate_plan::{
     AnyDesired, AnyKind, AnyStatus, Decision, Env, Event, Health, Reason, Refused, Rejected,
 };
@@ -31,8 +32,6 @@ pub enum ReconcileOutcome {
         refusals: Vec<Refused>,
         /// The names of the actions that were carried out, for metrics.
         actions: Vec<&'static str>,
-        /// Whether a rollout is waiting for the user's command.
-        awaits_approval: bool,
         /// The name of the refusal that keeps scheduled experiments from beginning.
         chaos_refused_by: Option<String>,
         /// The error of an operation that failed, for logs and metrics.
@@ -85,7 +84,10 @@ async fn run<H: Host>(
     let Some(mut seen) = observe(executor, kind, key).await? else {
         return Ok(ReconcileOutcome::Gone);
     };
-    let desired = match validate(kind, &seen.resource, &executor.host.env()) {
+    let validated = validate(kind, &seen.resource, &executor.host.env());
+    let wanted = validated.as_ref().ok().and_then(|it| it.wanted_pods());
+    executor.expectations.pods = Some(PodCounts::of(&seen.observed, wanted, executor.host.now()));
+    let desired = match validated {
         Ok(desired) => desired,
         Err(rejected) => return reject(executor, kind, &seen, rejected).await,
     };
@@ -197,14 +199,10 @@ async fn run<H: Host>(
         let idle = is_idle.then_some(seen.observed.dependencies);
         executor.expectations.settle(members, idle, is_current, now);
     }
-    let rollout = status.common().rollout.as_ref();
-    let progress = rollout.and_then(|rollout| rollout.progress.as_ref());
-    let awaits_approval = progress.is_some_and(|progress| progress.phase.needs_user_action());
     Ok(ReconcileOutcome::Done {
         requeue_after,
         actions: std::mem::take(&mut executor.executed),
         refusals: decision.refusals,
-        awaits_approval,
         chaos_refused_by: status.common().chaos_refused_by.take(),
         failure,
     })
@@ -314,6 +312,9 @@ async fn write_status_if_due<H: Host>(
     status: Value,
     volatile: &[&str],
 ) -> Result<bool, HostError> {
+    // Before the write, so that alerts do not depend on it.
+    let pods = expectations.pods;
+    expectations.state = pods.map(|pods| ResourceState::of(resource, &status, pods));
     let is_current = resource["status"] == status;
     if expectations.should_write_status(resource, &status, volatile, host.now()) {
         let version = if is_equivalent(&resource["status"], &status, volatile) {

@@ -516,7 +516,6 @@ impl KindController {
                 actions,
                 chaos_refused_by,
                 failure,
-                ..
             }) => {
                 // The engine retries it with backoff, and returns it from every reconcile meanwhile.
                 if let Some(failure) = failure.as_ref().filter(|_| failure != *logged) {

@@ -741,6 +741,10 @@ pub trait AnyDesired: Send + Sync {
     fn certificates(&self) -> Vec<ManagedCertificate> {
         Vec::new()
     }
+    /// The pods that the spec asks for. `None` stands for those that exist.
+    fn wanted_pods(&self) -> Option<slo::WantedPods> {
+        None
+    }
     /// See [`Desired::slo`].
     fn slo(&self) -> Slo;
     /// Adds what depends on the applied objects.
@@ -1262,6 +1266,10 @@ impl<K: StatefulKind> AnyDesired for Desired<K> {
             .map_or_else(RemovedTokens::default, |recorded| {
                 RemovedTokens::of(&self.pools, || K::pools(&self.valid), recorded, observed)
             })
+    }
+
+    fn wanted_pods(&self) -> Option<slo::WantedPods> {
+        Some(slo::WantedPods::of(&self.pools))
     }
 
     fn slo(&self) -> Slo {

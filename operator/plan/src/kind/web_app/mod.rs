@@ -29,7 +29,7 @@ use serde_json::{Value, json};
 use crate::binding::generated_user;
 use crate::health::{Health, Rank};
 use crate::kstatus::with_default_status;
-use crate::slo::Slo;
+use crate::slo::{Slo, WantedPods};
 use crate::{
     AnyDesired, AnyKind, AnyStatus, Applied, Decision, DependencyReader, Env, Invalid, KindNames,
     KindStatus, Names, Object, Objects, Observed, Prepared, Refusal, Rejected, SecretChanges,
@@ -203,6 +203,10 @@ impl AnyDesired for ValidWebApp {
         names
             .map(|name| TokenSecret::new(&self.owner, name))
             .collect()
+    }
+
+    fn wanted_pods(&self) -> Option<WantedPods> {
+        Some(WantedPods::serving(self.min_replicas()))
     }
 
     fn slo(&self) -> Slo {
