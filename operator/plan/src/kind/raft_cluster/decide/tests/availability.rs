@@ -2,7 +2,9 @@
 
 use serde_json::json;
 
-use super::scenario::Scenario;
+use super::scenario::{Scenario, now};
+use crate::AnyDesired;
+use crate::slo::{Availability, PodCounts, ResourceState};
 
 fn ready() -> Scenario {
     let mut scenario = Scenario::formed(3);
@@ -84,4 +86,37 @@ fn an_updated_member_that_has_served_stops_an_upgrade_only_if_it_stays_unhealthy
         persist(&mut upgrade);
         assert_eq!(reasons(&upgrade), ["UpgradeStopped"; 2]);
     }
+}
+
+/// The state that the operator exports after its next reconcile, and the cause.
+fn exported(scenario: &mut Scenario) -> (Availability, String) {
+    scenario.reconcile_after(0);
+    let wanted = scenario.desired().wanted_pods();
+    let pods = PodCounts::of(&scenario.observed, wanted, now());
+    let state = ResourceState::of(&scenario.resource, &scenario.resource["status"], pods);
+    (state.availability, state.cause().to_owned())
+}
+
+#[test]
+fn a_sole_member_is_down_in_an_upgrade_only_if_its_new_pod_fails() {
+    let mut sole = Scenario::formed(1);
+    assert_eq!(exported(&mut sole).0, Availability::Serving);
+    sole.outdate([]);
+    sole.start(0, 5);
+    sole.unready(0);
+    sole.silence(0);
+    assert_eq!(exported(&mut sole).0, Availability::Restarting);
+    sole.start(0, 120);
+    sole.crash_loop(0);
+    assert_eq!(exported(&mut sole).0, Availability::Down);
+}
+
+#[test]
+fn a_lost_quorum_is_an_outage_with_that_cause() {
+    let mut lost = ready();
+    (0..3).for_each(|ordinal| lost.serve(ordinal, false));
+    lost.silence(1);
+    lost.silence(2);
+    lost.lose_leader();
+    assert_eq!(exported(&mut lost), (Availability::Down, "NoLeader".into()));
 }
