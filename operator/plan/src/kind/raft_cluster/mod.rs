@@ -78,7 +78,7 @@ impl StatefulKind for RaftClusters {
             binary: Self::BINARY,
             ports,
             is_zone_aware: false,
-            environment: Vec::new(),
+            environment: config::variables(valid),
             secrets: Vec::from_iter(config::client_ca(valid)),
             config: config::lines(valid),
             live_file: None,
