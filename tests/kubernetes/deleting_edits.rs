@@ -37,9 +37,9 @@ fn check_apply(cluster: &Cluster, name: &'static str, command: &[&str]) -> Resul
     let expect_applied = |retention_ms: u64| {
         wait(&format!("{name} runs with {retention_ms} ms"), || {
             let status = resource.resource()?["status"].take();
-            let applied = status["appliedSpec"]
+            let applied = status["internal"]["appliedSpec"]
                 .as_str()
-                .or(status["stableSpec"].as_str());
+                .or(status["internal"]["stableSpec"].as_str());
             let applied: Value = serde_json::from_str(applied.context("no spec is applied")?)?;
             ensure!(
                 applied["history"]["retentionMs"] == retention_ms,

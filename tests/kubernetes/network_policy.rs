@@ -45,7 +45,7 @@ pub fn check(resource: &Resource, name: &str) -> Result<()> {
         &Value::is_null,
     )?;
     wait("the status records the spec", || {
-        let stable = resource.resource()?["status"]["stableSpec"].take();
+        let stable = resource.resource()?["status"]["internal"]["stableSpec"].take();
         let stable: Value = serde_json::from_str(stable.as_str().unwrap_or_default())?;
         Ok((stable["networkPolicy"]["enabled"] == false).then_some(()))
     })?;

@@ -21,13 +21,9 @@ pub(crate) fn dry_run(
         ))
     };
     let mut new = render(&resource)?;
-    let (status, is_paused) = (&resource["status"], resource["spec"]["paused"] == true);
-    let applied = status["appliedSpec"]
-        .as_str()
-        .or(status["stableSpec"].as_str());
-    resource["spec"] = applied
-        .and_then(|it| serde_json::from_str(it).ok())
-        .unwrap_or_default();
+    let is_paused = resource["spec"]["paused"] == true;
+    let applied = quorate_plan::applied_spec(&resource).map(serde_json::from_str::<Value>);
+    resource["spec"] = applied.and_then(Result::ok).unwrap_or_default();
     // A new resource has no applied spec.
     let old = render(&resource).unwrap_or_default();
     let mut message = "not predicted: what `uses` adds, and whether the new pods start";

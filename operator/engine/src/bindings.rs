@@ -146,10 +146,7 @@ pub(crate) async fn maintain<H: Host>(
     status: &mut Status,
 ) -> Result<bool, HostError> {
     let resource = &seen.resource;
-    let has_run = ["appliedSpec", "stableSpec"]
-        .iter()
-        .any(|it| resource["status"][it].is_string());
-    if !has_run
+    if quorate_plan::applied_spec(resource).is_none()
         || !resource["metadata"]["deletionTimestamp"].is_null()
         || !kind.has_members() && resource["spec"]["paused"] == true
     {

@@ -112,7 +112,7 @@ fn of_stateful_set(
     if new.template != old.template {
         let is_rollback = new
             .template
-            .is_some_and(|it| status.stable_templates.contains(it));
+            .is_some_and(|it| status.internal.stable_templates.contains(it));
         // A rebuild changes the template while there are no pods.
         return if is_rollback || old.replicas == 0 {
             POD_INPUTS
@@ -276,7 +276,10 @@ mod tests {
     #[test]
     fn only_a_new_template_waits_for_services() {
         let status = Status {
-            stable_templates: vec!["stable".into()],
+            internal: quorate_api::Revisions {
+                stable_templates: vec!["stable".into()],
+                ..Default::default()
+            },
             ..Status::default()
         };
         let observed = observed(set("live", 3, 2, 1));

@@ -238,14 +238,8 @@ fn admit(
             candidate["metadata"]["uid"] =
                 old.map_or_else(|| json!("new"), |old| old["metadata"]["uid"].clone());
             // A kind may tolerate, in the spec that its members run, what it refuses in a new one.
-            let running = old.and_then(|old| {
-                let status = &old["status"];
-                status["appliedSpec"]
-                    .as_str()
-                    .or(status["stableSpec"].as_str())
-            });
-            if let Some(spec) = running {
-                candidate["status"] = json!({ "appliedSpec": spec });
+            if let Some(spec) = old.and_then(quorate_plan::applied_spec) {
+                candidate["status"] = json!({ "internal": { "appliedSpec": spec } });
             }
             let desired = kind
                 .validate(&candidate, &env())

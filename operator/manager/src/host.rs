@@ -166,7 +166,7 @@ impl LastObservation {
 
     /// Whether the last spec that was Ready had no NetworkPolicy.
     fn was_policy_disabled(&self) -> bool {
-        let spec = self.resource["status"]["stableSpec"].as_str();
+        let spec = quorate_api::Revisions::json(&self.resource["status"])["stableSpec"].as_str();
         let spec = spec.and_then(|spec| serde_json::from_str::<Value>(spec).ok());
         spec.is_some_and(|spec| spec["networkPolicy"]["enabled"] == false)
     }

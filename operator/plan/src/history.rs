@@ -1,6 +1,6 @@
 //! Revision history for `quorate rollout undo`: the last spec that was Ready, and the revision before it.
 
-use quorate_api::Status;
+use quorate_api::{Revisions, Status};
 use serde_json::{Map, Value};
 
 /// Spec fields that belong to no revision, so that an undo keeps them: size, storage, policies, and what members reload
@@ -47,31 +47,34 @@ const UNVERSIONED: [&str; 36] = [
 /// Records the spec once it is applied, for maintenance, and once the resource is Ready, for a rollback.
 pub(crate) fn record_spec(spec: &Value, is_applied: bool, is_ready: bool, status: &mut Status) {
     // A paused resource may be Ready with a spec that it does not run.
-    if status.applied_spec.is_none() {
-        status.applied_spec.clone_from(&status.stable_spec);
+    if status.internal.applied_spec.is_none() {
+        status
+            .internal
+            .applied_spec
+            .clone_from(&status.internal.stable_spec);
     }
     if is_ready {
         record(spec, status);
     }
     if is_applied {
-        status.applied_spec = Some(spec.to_string());
+        status.internal.applied_spec = Some(spec.to_string());
     }
-    if status.applied_spec == status.stable_spec {
-        status.applied_spec = None;
+    if status.internal.applied_spec == status.internal.stable_spec {
+        status.internal.applied_spec = None;
     }
 }
 
 /// Records a spec with which the resource is Ready. If it is a new revision, the former one becomes the previous one.
 pub(crate) fn record(spec: &Value, status: &mut Status) {
     let text = spec.to_string();
-    if status.stable_spec.as_ref() == Some(&text) {
+    if status.internal.stable_spec.as_ref() == Some(&text) {
         return;
     }
-    let former = status.stable_spec.replace(text);
+    let former = status.internal.stable_spec.replace(text);
     if let Some(former) = former.as_deref().and_then(parse)
         && former != revision(spec)
     {
-        status.previous_spec = Some(former.to_string());
+        status.internal.previous_spec = Some(former.to_string());
     }
 }
 
@@ -80,7 +83,8 @@ pub(crate) fn record(spec: &Value, status: &mut Status) {
 pub(crate) fn undo_patch(resource: &Value) -> Option<Value> {
     let current = revision(&resource["spec"]);
     let recorded = ["stableSpec", "previousSpec"].into_iter();
-    let mut recorded = recorded.filter_map(|field| parse(resource["status"][field].as_str()?));
+    let mut recorded =
+        recorded.filter_map(|field| parse(Revisions::json(&resource["status"])[field].as_str()?));
     let target = recorded.find(|revision| *revision != current)?;
     Some(merge_patch(&current, &target))
 }

@@ -77,7 +77,7 @@ pub use group::{
 pub use health::{Health, Rank};
 pub use impact::{Impact, check_consent};
 pub use kind::*;
-pub use maintenance::{Maintenance, running};
+pub use maintenance::{Maintenance, applied_spec, running};
 pub use node::{NO_ZONE, NodeInfo, Nodes};
 pub use object::Object;
 pub use objects::*;

@@ -9,6 +9,7 @@
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Volume;
 use kube::core::ObjectMeta;
+use quorate_api::Revisions;
 use serde_json::{Value, json};
 
 use crate::common::auth::{CLIENT_CA_VOLUME, PASSWORD_VOLUME, USERS_VOLUME};
@@ -54,15 +55,14 @@ pub(crate) fn restore_record(resource: &mut Value, sets: &[&StatefulSet]) {
         templates.filter_map(|it| it.metadata.as_ref()?.annotations.as_ref()?.get(IMAGE));
     let status = &mut resource["status"];
     // Whatever a reconcile recorded before it adopted the StatefulSets has never run.
-    for field in ["appliedSpec", "tls"] {
-        replace(status, field, None);
-    }
+    replace(Revisions::json_mut(status), "appliedSpec", None);
+    replace(status, "tls", None);
     match images.next().filter(|_| has_served) {
         Some(image) => {
             status["stable"] = json!({ "image": image });
-            status["stableSpec"] = json!(spec.to_string());
+            Revisions::json_mut(status)["stableSpec"] = json!(spec.to_string());
         }
-        None => status["appliedSpec"] = json!(spec.to_string()),
+        None => Revisions::json_mut(status)["appliedSpec"] = json!(spec.to_string()),
     }
 }
 

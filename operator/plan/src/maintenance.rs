@@ -1,7 +1,7 @@
 //! Backups and certificate renewal of a resource whose spec is invalid. They follow the last applied spec.
 
 use kube::core::ObjectMeta;
-use quorate_api::{BackupStatus, ConditionType, Status, condition, remove_condition};
+use quorate_api::{BackupStatus, ConditionType, Revisions, Status, condition, remove_condition};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -84,18 +84,19 @@ pub(crate) fn running_spec(resource: &Value) -> Value {
     let is_rolled_back = conditions.any(|it| it["reason"] == Reason::ROLLED_BACK.name())
         // The conditions of a held or invalid resource have that reason instead.
         || status["rollout"]["progress"]["phase"] == "RolledBack";
-    let stable = status["stableSpec"].as_str().filter(|_| is_rolled_back);
+    let stable = Revisions::json(status)["stableSpec"]
+        .as_str()
+        .filter(|_| is_rolled_back);
     stable
         .and_then(|spec| crate::recorded_spec::parse(resource, spec))
         .unwrap_or_else(|| running(resource)["spec"].take())
 }
 
 /// The spec that the members run, as JSON text.
-pub(crate) fn applied_spec(resource: &Value) -> Option<&str> {
-    let status = &resource["status"];
-    status["appliedSpec"]
-        .as_str()
-        .or(status["stableSpec"].as_str())
+pub fn applied_spec(resource: &Value) -> Option<&str> {
+    let revisions = Revisions::json(&resource["status"]);
+    let applied = revisions["appliedSpec"].as_str();
+    applied.or(revisions["stableSpec"].as_str())
 }
 
 /// The resource with the spec that its members run.

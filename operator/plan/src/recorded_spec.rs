@@ -5,6 +5,7 @@
 //! when it is read, and other code sees only today's form.
 
 use kube::core::object::HasSpec;
+use quorate_api::Revisions;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -70,10 +71,11 @@ pub(crate) fn convert<K: StatefulKind>(spec: &mut Value) {
 pub(crate) fn migrate(kind: &dyn AnyKind, resource: &mut Value) {
     // The first release recorded only its image.
     if resource["status"]["stable"].is_object() && applied_spec(resource).is_none() {
-        resource["status"]["stableSpec"] = json!(resource["spec"].to_string());
+        let spec = resource["spec"].to_string();
+        Revisions::json_mut(&mut resource["status"])["stableSpec"] = json!(spec);
     }
     let old = |resource: &Value, field: &str| {
-        let spec = serde_json::from_str(resource["status"][field].as_str()?).ok();
+        let spec = serde_json::from_str(Revisions::json(&resource["status"])[field].as_str()?).ok();
         spec.filter(is_old)
     };
     let running = old(resource, "appliedSpec").or_else(|| old(resource, "stableSpec"));
@@ -89,7 +91,7 @@ pub(crate) fn migrate(kind: &dyn AnyKind, resource: &mut Value) {
         if field == "previousSpec" {
             spec = revision(&spec);
         }
-        resource["status"][field] = json!(spec.to_string());
+        Revisions::json_mut(&mut resource["status"])[field] = json!(spec.to_string());
     }
 }
 

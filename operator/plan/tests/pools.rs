@@ -467,7 +467,7 @@ fn only_a_pool_that_the_rollout_changes_can_fail_it() {
         let template =
             &workers.metadata.annotations.as_ref().unwrap()[quorate_plan::TEMPLATE_DIGEST];
         let stable = if is_changed { "earlier" } else { template };
-        duo.resource["status"]["stableTemplates"] = json!([stable]);
+        duo.resource["status"]["internal"]["stableTemplates"] = json!([stable]);
         duo.resource["status"]["stable"] = json!({ "image": "member:1" });
         for _ in 0..2 {
             duo.resource["status"] = duo.decide().0.status.json();

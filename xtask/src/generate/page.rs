@@ -9,6 +9,7 @@ use anyhow::{Context, Result};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     CustomResourceDefinitionVersion, JSONSchemaProps, JSONSchemaPropsOrArray,
 };
+use quorate_api::Revisions;
 use quorate_plan::{AnyKind, forbidden_overrides};
 
 const COMMON_PAGE: &str = "common-fields.md";
@@ -210,6 +211,8 @@ fn fields(path: &str, schema: &JSONSchemaProps) -> Vec<Entry> {
     let mut entries = Vec::new();
     let mut properties: Vec<_> = schema.properties.iter().flatten().collect();
     properties.sort_by_key(|(name, _)| *name);
+    // The CRDs declare these only so that the status of an earlier release can be read.
+    properties.retain(|(name, _)| path != "status" || !Revisions::FIELDS.contains(&name.as_str()));
     for (name, property) in properties {
         let path = format!("{path}.{name}");
         let required = schema

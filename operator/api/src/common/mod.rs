@@ -12,6 +12,7 @@ mod monitoring;
 pub(crate) mod network_policy;
 mod pods;
 mod rebuild;
+mod revisions;
 mod rollout;
 mod service;
 mod slo;
@@ -37,6 +38,7 @@ pub use monitoring::Monitoring;
 pub use network_policy::NetworkPolicy;
 pub use pods::{PodOverrides, Pods, Resources, Spread, Toleration};
 pub use rebuild::{Rebuild, RebuildPhase};
+pub use revisions::Revisions;
 pub use rollout::{
     Counted, Progress, Release, Rollback, Rollout, RolloutPhase, RolloutSpec, RolloutStep,
     STEPS_ASCEND,

@@ -8,6 +8,7 @@ use strum::{AsRefStr, VariantNames};
 
 use super::binding::{OverlapStatus, UsedResource};
 use super::data::DataStatus;
+use super::revisions::{self, Revisions};
 use super::rollout::{Release, Rollout};
 use super::tls::TlsStatus;
 
@@ -81,7 +82,7 @@ pub fn remove_condition(conditions: &mut Vec<Condition>, type_: ConditionType) {
     conditions.retain(|condition| condition.type_ != type_.as_ref());
 }
 
-/// Status fields common to all kinds. Each reconcile rebuilds them from observations, except the stable and previous revisions
+/// Status fields common to all kinds. Each reconcile rebuilds them from observations, except `stable`, `internal`
 /// and `rollout`, which persist across operator restarts.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -152,22 +153,14 @@ pub struct Status {
     /// The release that all members ran when the cluster last matched its spec. An aborted upgrade returns to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stable: Option<Release>,
-    /// The spec of the stable revision, as JSON, so that a rollback also reverts the changes that came with the upgrade.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub stable_spec: Option<String>,
-    /// The revision before `stableSpec`, as JSON: the spec fields that `quorate rollout undo` restores.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub previous_spec: Option<String>,
-    /// The last applied spec, as JSON, if it differs from `stableSpec`. Bindings, backups and certificate renewal follow it while
-    /// the spec is invalid.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub applied_spec: Option<String>,
-    /// Digest of each pool's pod template at the stable revision.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub stable_templates: Vec<String>,
-    /// The digests of the revision before that. A burning error budget never blocks a return to it.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub earlier_templates: Vec<String>,
+    /// What a rollback returns to, and the spec that the members run.
+    #[serde(
+        flatten,
+        serialize_with = "revisions::serialize",
+        deserialize_with = "revisions::deserialize"
+    )]
+    #[schemars(with = "revisions::Stored")]
+    pub internal: Revisions,
     /// The upgrade that is under way.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<Rollout>,

@@ -75,10 +75,7 @@ impl LiveState {
     /// The resource with the spec that its objects were built from. That is an earlier one while
     /// the resource is paused or invalid.
     pub(super) fn last_applied(&self) -> Value {
-        let status = &self.resource["status"];
-        let spec = status["appliedSpec"]
-            .as_str()
-            .or(status["stableSpec"].as_str());
+        let spec = quorate_plan::applied_spec(&self.resource);
         let mut resource = self.resource.clone();
         if let Some(spec) = spec.and_then(|spec| serde_json::from_str(spec).ok()) {
             resource["spec"] = spec;

@@ -90,13 +90,13 @@ fn record_stable_templates(member_sets: &[&dyn MemberSet<'_>], status: &mut Stat
         .iter()
         .filter_map(|member_set| member_set.view().template());
     let running: Vec<_> = running.map(str::to_owned).collect();
-    if running == status.stable_templates {
+    if running == status.internal.stable_templates {
         return;
     }
-    let left = std::mem::replace(&mut status.stable_templates, running);
+    let left = std::mem::replace(&mut status.internal.stable_templates, running);
     // A revision that the user reverted is not a rollback target.
-    let rolled_back = status.earlier_templates == status.stable_templates;
-    status.earlier_templates = if rolled_back { Vec::new() } else { left };
+    let rolled_back = status.internal.earlier_templates == status.internal.stable_templates;
+    status.internal.earlier_templates = if rolled_back { Vec::new() } else { left };
 }
 
 /// Adds the fields that depend on applied objects. `Ready` is false until the StatefulSet controller has observed the latest

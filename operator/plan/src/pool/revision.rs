@@ -25,7 +25,7 @@ pub(crate) fn rolled_back_pools(
     if planted!(RollbackKeepsTemplate) {
         return pools;
     }
-    let before = stable.stable_spec.as_deref().and_then(read);
+    let before = stable.internal.stable_spec.as_deref().and_then(read);
     let back = pools.into_iter().map(|pool| {
         let before = before.iter().flatten().find(|it| it.name == pool.name);
         let before = before.unwrap_or(&pool).clone();

@@ -127,7 +127,10 @@ fn hold(member_set: &dyn MemberSet<'_>, ordinal: i32) -> Step {
 /// Describes the first updated member that did not become healthy in time, or restarts repeatedly.
 pub fn unhealthy_canary(member_set: &dyn MemberSet<'_>) -> Option<String> {
     let view = member_set.view();
-    let mut stable = view.old_status.iter().flat_map(|old| &old.stable_templates);
+    let mut stable = view
+        .old_status
+        .iter()
+        .flat_map(|old| &old.internal.stable_templates);
     // The rollout changes only other pools, so a fault here is no reason to roll it back.
     if !view.is_between_revisions() && stable.any(|it| Some(it.as_str()) == view.template()) {
         return None;

@@ -167,7 +167,7 @@ impl<'a> View<'a> {
         let mut earlier = self
             .old_status
             .into_iter()
-            .flat_map(|old| &old.earlier_templates);
+            .flat_map(|old| &old.internal.earlier_templates);
         earlier.any(|earlier| Some(earlier.as_str()) == self.template())
     }
 

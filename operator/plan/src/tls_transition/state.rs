@@ -320,8 +320,12 @@ fn serves_clients(side: Option<&Source>) -> bool {
 fn running_spec(status: &Status) -> Option<Value> {
     let progress = status.rollout.as_ref().and_then(|it| it.progress.as_ref());
     let is_rolled_back = progress.is_some_and(|it| it.phase == RolloutPhase::RolledBack);
-    let applied = status.applied_spec.as_ref().filter(|_| !is_rolled_back);
-    let spec = serde_json::from_str(applied.or(status.stable_spec.as_ref())?);
+    let applied = status
+        .internal
+        .applied_spec
+        .as_ref()
+        .filter(|_| !is_rolled_back);
+    let spec = serde_json::from_str(applied.or(status.internal.stable_spec.as_ref())?);
     spec.ok().filter(Value::is_object)
 }
 

@@ -89,7 +89,9 @@ impl Connections {
         let status = &cluster.api.resource["status"];
         let is_rolled_back = status["rollout"]["progress"]["phase"] == "RolledBack";
         let is_open = |spec: &str| spec.contains(r#""anonymous":true"#);
-        let is_stable_open = status["stableSpec"].as_str().is_some_and(is_open);
+        let is_stable_open = status["internal"]["stableSpec"]
+            .as_str()
+            .is_some_and(is_open);
         let has_auth = password_secret(cluster).is_some() && !(is_rolled_back && is_stable_open);
         let has_set = || {
             let sets = cluster.kind.set_names(NAME);

@@ -14,7 +14,12 @@ fn released(kind: &'static dyn AnyKind) -> (Value, InitialState) {
     running["status"] = json!({ "tls": {} });
     let (mut status, state) = settled(kind, running, InitialState::default());
     let fields = status.as_object_mut().unwrap();
-    fields.retain(|name, _| !["tls", "appliedSpec", "conditions", "wait"].contains(&name.as_str()));
+    fields.retain(|name, _| !["tls", "conditions", "wait"].contains(&name.as_str()));
+    // That release had its records at the top of the status.
+    let mut records = fields.remove("internal").unwrap_or_default();
+    if let Some(templates) = records.get_mut("stableTemplates") {
+        status["stableTemplates"] = templates.take();
+    }
     status["stableSpec"] = json!(recorded);
     status["stable"] = json!({ "image": "released" });
     manifest["status"] = status;

@@ -96,15 +96,20 @@ fn workers_out_of_service_are_reported_while_the_resource_stays_ready() {
 fn an_unusable_capacity_that_already_runs_is_managed_with_a_warning() {
     let (mut next, state) = upgraded(kind(), &[1, 1]);
     let mut running: Value =
-        serde_json::from_str(next["status"]["stableSpec"].as_str().unwrap()).unwrap();
+        serde_json::from_str(next["status"]["internal"]["stableSpec"].as_str().unwrap()).unwrap();
     let capacity = json!({ "cpu": 1, "memory": "512m" });
     next["spec"]["workerPools"][0]["capacity"] = capacity.clone();
     assert!(kind().validate(&next, &env()).is_err());
 
     running["workerPools"][0]["capacity"] = capacity;
-    next["status"]["stableSpec"] = running.to_string().into();
+    next["status"]["internal"]["stableSpec"] = running.to_string().into();
     let (status, _) = settled(kind(), next.clone(), state);
-    assert!(status["stableSpec"].as_str().unwrap().contains("member:2"));
+    assert!(
+        status["internal"]["stableSpec"]
+            .as_str()
+            .unwrap()
+            .contains("member:2")
+    );
     let conditions = status["conditions"].as_array().unwrap();
     let condition = |type_: &str| conditions.iter().find(|it| it["type"] == type_).unwrap();
     assert_eq!(condition("Ready")["status"], "True");

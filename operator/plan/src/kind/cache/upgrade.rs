@@ -47,7 +47,10 @@ pub(super) fn predates_sharding(resource: &Cache) -> bool {
     let Some(status) = &resource.status else {
         return false;
     };
-    let records = [&status.common.applied_spec, &status.common.stable_spec];
+    let records = [
+        &status.common.internal.applied_spec,
+        &status.common.internal.stable_spec,
+    ];
     let records = records.into_iter().flatten();
     let mut specs = records.filter_map(|text| serde_json::from_str::<CacheSpec>(text).ok());
     specs.any(|it| {

@@ -41,9 +41,12 @@ struct ResourceMap<'a> {
 /// Adds the new defects to `errors`, and returns those that the members already run with.
 pub(super) fn check(resource: &JobQueue, errors: &mut ValidationErrors) -> Vec<String> {
     let recorded = resource.status.iter().flat_map(|status| {
-        [&status.common.applied_spec, &status.common.stable_spec]
-            .into_iter()
-            .flatten()
+        [
+            &status.common.internal.applied_spec,
+            &status.common.internal.stable_spec,
+        ]
+        .into_iter()
+        .flatten()
     });
     let is_inherited = |id: &str, defect: &String| {
         // A spec that this release cannot parse excuses nothing.

@@ -145,10 +145,10 @@ impl<'a> Plan<'a> {
     /// a return to the previous revision, or the successor of one that never became Ready.
     fn budget_refusal(&self) -> Option<Refused> {
         let status = &self.app.status.common;
-        let stable = status.stable_templates.first()?;
+        let stable = status.internal.stable_templates.first()?;
         if self.live_revision() != stable
             || self.revision == *stable
-            || status.earlier_templates.contains(&self.revision)
+            || status.internal.earlier_templates.contains(&self.revision)
         {
             return None;
         }

@@ -277,9 +277,11 @@ fn record_revision(plan: &Plan<'_>, is_ready: bool, status: &mut Status) {
         let tag = image.and_then(|it| it.split('@').next()?.rsplit('/').next()?.split_once(':'));
         status.current_version = tag.map(|(_, tag)| tag.into());
         status.stable = Some(target);
-        if !status.stable_templates.contains(&plan.revision) {
-            status.earlier_templates =
-                std::mem::replace(&mut status.stable_templates, vec![plan.revision.clone()]);
+        if !status.internal.stable_templates.contains(&plan.revision) {
+            status.internal.earlier_templates = std::mem::replace(
+                &mut status.internal.stable_templates,
+                vec![plan.revision.clone()],
+            );
         }
     } else if status.stable.is_some() && !plan.is_updated() {
         status.rollout = Some(Rollout {

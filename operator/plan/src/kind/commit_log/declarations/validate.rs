@@ -84,7 +84,12 @@ fn check_replication_factors(spec: &CommitLogSpec, errors: &mut ValidationErrors
 fn check_configs(resource: &CommitLog, errors: &mut ValidationErrors) {
     let recorded = LazyCell::new(|| {
         let status = resource.status.iter().map(|it| &it.common);
-        let specs = status.flat_map(|it| it.applied_spec.iter().chain(&it.stable_spec));
+        let specs = status.flat_map(|it| {
+            it.internal
+                .applied_spec
+                .iter()
+                .chain(&it.internal.stable_spec)
+        });
         Vec::from_iter(specs.flat_map(|it| serde_json::from_str::<CommitLogSpec>(it)))
     });
     for (index, topic) in resource.spec.declared_topics.iter().enumerate() {

@@ -232,7 +232,7 @@ fn an_invalid_resource_follows_its_last_applied_spec_even_if_that_was_never_read
         it.stop(pod);
     }
     reconcile(&mut it);
-    assert!(it.resource["status"]["stableSpec"].is_null());
+    assert!(it.resource["status"]["internal"]["stableSpec"].is_null());
     let desired = it.desired();
     let maintenance = |it: &Scenario| {
         let kind = crate::kinds()

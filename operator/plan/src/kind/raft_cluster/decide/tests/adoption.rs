@@ -138,7 +138,7 @@ fn claims_of_an_earlier_release_are_adopted_only_once_the_changed_defaults_are_s
         let refusal = decision.refusals.pop().map(|it| it.message);
         assert_eq!(decision.actions.is_empty(), refusal.is_some());
         // A record would bind the edit that the message asks for.
-        assert_eq!(decision.status.common().applied_spec, None);
+        assert_eq!(decision.status.common().internal.applied_spec, None);
         refusal
     };
     assert_eq!(refusal(&again), None);

@@ -50,9 +50,9 @@ fn a_burning_budget_blocks_disruptions_except_repair_and_rollback() {
 /// A bad revision is stable, and the spec asks for the one before it.
 fn reverting(spec: &str) -> Scenario {
     let mut returning = Scenario::formed_of(3, serde_json::from_str(spec).unwrap());
-    let good = returning.write_status()["stableTemplates"].clone();
-    returning.resource["status"]["earlierTemplates"] = good;
-    returning.resource["status"]["stableTemplates"] = json!(["bad"]);
+    let good = returning.write_status()["internal"]["stableTemplates"].clone();
+    returning.resource["status"]["internal"]["earlierTemplates"] = good;
+    returning.resource["status"]["internal"]["stableTemplates"] = json!(["bad"]);
     returning.outdate([0, 1, 2]);
     returning.set_partition(3);
     returning.observed.budget = budget(true);
@@ -83,7 +83,7 @@ fn lasting_refusals_do_not_block_the_rollout_that_may_cure_them() {
 fn a_fully_rolled_out_revision_can_be_reverted_while_the_budget_burns() {
     let mut back = reverting("{}");
     assert_eq!(back.step(), "replicas 3 partition 2");
-    back.resource["status"]["earlierTemplates"] = json!(["another"]);
+    back.resource["status"]["internal"]["earlierTemplates"] = json!(["another"]);
     assert_eq!(back.step(), "replicas 3 partition 3");
     assert_eq!(back.refusals(), [Refusal::BudgetBurns]);
 }
@@ -108,18 +108,18 @@ fn a_revert_skips_canary_steps_while_the_budget_burns() {
 fn the_previous_revision_is_recorded_unless_it_was_reverted() {
     for (rolled_back, remembered) in [(false, json!(["bad"])), (true, json!(null))] {
         let mut ready = Scenario::formed(3);
-        let running = ready.write_status()["stableTemplates"].clone();
+        let running = ready.write_status()["internal"]["stableTemplates"].clone();
         let status = &mut ready.resource["status"];
-        status["earlierTemplates"] = if rolled_back {
+        status["internal"]["earlierTemplates"] = if rolled_back {
             running.clone()
         } else {
             json!(["older"])
         };
-        status["stableTemplates"] = json!(["bad"]);
+        status["internal"]["stableTemplates"] = json!(["bad"]);
         for _ in 0..2 {
             let status = ready.write_status();
-            assert_eq!(status["stableTemplates"], running);
-            assert_eq!(status["earlierTemplates"], remembered);
+            assert_eq!(status["internal"]["stableTemplates"], running);
+            assert_eq!(status["internal"]["earlierTemplates"], remembered);
         }
     }
 }
