@@ -327,10 +327,14 @@ impl World {
     }
 
     fn on_error(&mut self, pending: &Pending, error: &Error) {
+        if matches!(error, Error::NeedsReplyRoom(_)) {
+            self.note_undone_redis(pending);
+        }
         self.counters.add(match error {
             Error::Timeout(_) => "request timeouts",
             Error::Unavailable(_) => "requests refused as unavailable",
             Error::Loading => "requests refused before the first copy",
+            Error::NeedsReplyRoom(_) => "requests undone for the size of their reply",
             Error::SessionTimeout => "session timeouts",
             _ if pending.index.is_none() => "invalid requests",
             _ => panic!("a valid request fails: {error}: {:?}", pending.request),

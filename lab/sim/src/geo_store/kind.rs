@@ -25,6 +25,7 @@ impl Kind for GeoStore {
         "backup records restored with hash tags",
         "backup records restored without hash tags",
         "requests refused before the first copy",
+        "requests undone for the size of their reply",
         "writes acknowledged",
         "reads",
         "quorum reads",

@@ -8,6 +8,8 @@ use super::keys::UNTYPED_KEYS;
 use super::state::{Pending, World};
 
 const ADD_TAG: &str = "redis.call('zadd', KEYS[1], ARGV[1], ARGV[1]) return table.concat(redis.call('zrange', KEYS[1], 0, -1), ' ')";
+/// Most replies exceed it, so their commands are undone.
+const SMALL_REPLY_ROOM: usize = 16;
 const COMMANDS: [&str; 12] = [
     "zadd 1 a 2 b",
     "zincrby 0.1 a",
@@ -60,8 +62,16 @@ impl World {
             write,
             read,
             session: None,
-            reply_room: None,
+            reply_room: tag.is_multiple_of(8).then_some(SMALL_REPLY_ROOM),
         })
+    }
+
+    /// Notes a request that was undone, because its reply had no room.
+    pub(super) fn note_undone_redis(&mut self, pending: &Pending) {
+        if matches!(&pending.request.command, Command::Redis(it) if !it.is_transaction) {
+            let tags = &mut self.kind.redis_tags;
+            tags.undone.insert(tags.pending[&pending.client].0);
+        }
     }
 
     pub(super) fn check_redis(&mut self, pending: &Pending, outcomes: &[Outcome]) {
@@ -82,6 +92,11 @@ impl World {
             .filter_map(|it| it.parse().ok())
             .collect();
         assert!(seen.contains(&own), "the script returns {reply}");
+        let undone = &self.kind.redis_tags.undone;
+        assert!(
+            !seen.iter().any(|it| undone.contains(it)),
+            "Redis: script {own} sees one of the undone tags {undone:?}"
+        );
         for (tag, of) in &self.kind.redis_tags.acknowledged[..earlier] {
             let is_promised = of.map_or(request.read == ReadLevel::MajorityRegions, |it| {
                 it == region

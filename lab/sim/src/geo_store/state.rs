@@ -277,6 +277,8 @@ pub struct RedisTags {
     pub acknowledged: Vec<(u64, Option<usize>)>,
     /// By client: its tag, and how many were acknowledged before it was sent.
     pub pending: BTreeMap<usize, (u64, usize)>,
+    /// Those of the scripts that were undone.
+    pub undone: BTreeSet<u64>,
 }
 
 impl GeoStore {

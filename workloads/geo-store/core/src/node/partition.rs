@@ -7,6 +7,7 @@ use super::history::History;
 use super::io::{FullTransfer, MemberId};
 use super::message::Message;
 use crate::causal::{Actor, Dot, Partition, VersionVector};
+use crate::replica::MOVE;
 
 #[derive(Debug, Default)]
 pub(super) struct PartitionState {
