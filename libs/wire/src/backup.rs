@@ -53,22 +53,8 @@ pub struct BackupDestination {
     pub location: BackupLocation,
     /// The end of the names of this resource's backups. Retention deletes no others.
     pub suffix: String,
-    /// How many complete backups a member of release 3 keeps. It counts suspect and damaged ones too, so the operator adds
-    /// their number.
+    /// How many good backups are kept.
     pub keep: usize,
-    /// How many good backups are kept, if that differs from `keep`.
-    #[serde(rename = "keepGood")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub keep_good: Option<usize>,
-}
-
-impl BackupDestination {
-    /// The destination without the allowance for release 3, so that `keep` counts good backups.
-    #[must_use]
-    pub fn normalized(mut self) -> Self {
-        self.keep = self.keep_good.take().unwrap_or(self.keep);
-        self
-    }
 }
 
 /// One backup to restore.

@@ -31,7 +31,7 @@ pub(crate) enum FullRestart {
     /// Nothing changes until the user acts on this message.
     Blocked(String),
     /// The members are being stopped.
-    Stopping(Step),
+    Stopping(Box<Step>),
 }
 
 impl FullRestart {
@@ -45,10 +45,10 @@ impl FullRestart {
         let has_consent = has_consent.is_some_and(|it| it == "true");
         let Some(found) = OldMembers::find(views) else {
             let is_stopping = has_consent && views.iter().any(has_stopping_pod);
-            return is_stopping.then(|| Self::Stopping(await_stop()));
+            return is_stopping.then(|| Self::Stopping(Box::new(await_stop())));
         };
         let next_step = match found.check(views) {
-            Ok(()) if has_consent => return Some(Self::Stopping(stop(views))),
+            Ok(()) if has_consent => return Some(Self::Stopping(Box::new(stop(views)))),
             Ok(()) => format!(
                 "To stop all members and start them again on their volumes, set the annotation \
                  {RESTART_TOGETHER}: \"true\". Clients are not served meanwhile, there is no \
@@ -86,18 +86,18 @@ impl FullRestart {
                 if let Some(stable) = common.stable.as_mut().filter(|_| !step.actions.is_empty()) {
                     stable.clone_from(&views[0].pool.release);
                 }
-                (step, None)
+                (*step, None)
             }
         };
         let pools = Vec::from_iter(views.iter().map(|it| Independent::new(it.clone(), None)));
         let member_sets = Vec::from_iter(pools.iter().map(|it| it as &dyn MemberSet<'_>));
-        let degraded_event =
+        let health =
             pool::update_status_with_warning(&member_sets, &step, warning, generation, common);
         let result = PhaseResult {
             step,
             applies: false,
         };
-        pool::build_decision(&member_sets, result, status, degraded_event)
+        pool::build_decision(&member_sets, result, status, health)
     }
 }
 

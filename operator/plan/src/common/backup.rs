@@ -46,14 +46,11 @@ impl BackupPlan {
                 meta.uid.as_deref().unwrap_or_default(),
             ));
             let last = status.and_then(|status| status.last_success_time.as_ref());
-            let keep = backup.keep.unsigned_abs() as usize;
-            let doubtful = status.map_or(0, |status| count_doubtful(status, keep));
             plan.destination = Some(access);
             plan.config.destination = Some(BackupDestination {
                 location,
                 suffix: format!("-{}", &owner[..8]),
-                keep: keep + doubtful,
-                keep_good: (doubtful > 0).then_some(keep),
+                keep: backup.keep.unsigned_abs() as usize,
             });
             plan.config.last_success = last.map(|time| time.0.as_second());
             if let Some(schedule) = &backup.schedule {
@@ -140,24 +137,6 @@ impl BackupPlan {
         let source = self.config.restore.iter().map(|it| &it.location);
         (destination.chain(source)).filter_map(|location| location.url())
     }
-}
-
-/// The number of suspect or damaged backups that are newer than one of the `keep` newest good ones. A suspect backup in
-/// progress counts too, because retention runs as soon as it is written.
-fn count_doubtful(status: &BackupStatus, keep: usize) -> usize {
-    let operations = status.requested.iter().chain(&status.scheduled);
-    // A failed operation may have left a complete backup that the status does not list.
-    let unlisted = operations
-        .filter(|it| it.warning.is_some() && (it.completion_time.is_none() || it.error.is_some()));
-    let (mut seen, mut good, mut doubtful) = (unlisted.count(), 0, 0);
-    for backup in status.backups.iter().rev() {
-        if backup.suspect || backup.failed_verification {
-            seen += 1;
-        } else if good < keep {
-            (good, doubtful) = (good + 1, seen);
-        }
-    }
-    doubtful
 }
 
 fn next_after(schedule: &str, time: Timestamp) -> Option<i64> {

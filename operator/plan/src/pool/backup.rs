@@ -78,8 +78,8 @@ impl<'a> Backups<'a> {
         })
     }
 
-    /// Protects the backups from before a loss of data. New ones are suspect, so that members of
-    /// every release keep the good ones. Holding also covers the data between two losses.
+    /// Protects the backups from before a loss of data. New ones are suspect, so that the members
+    /// keep the good ones. Holding also covers the data between two losses.
     pub fn after_reset(mut self, reset: Option<&DataReset>) -> Self {
         let Some(reset) = reset else { return self };
         self.held.clone_from(&reset.held_backups);

@@ -12,8 +12,8 @@ use quorate_server_base::health::StatusSource;
 use quorate_server_base::http::body;
 use quorate_server_base::http::problem::{ApiError, busy};
 use quorate_wire::{
-    BackupDestination, BackupPart, BackupProgress, BackupRequest, BackupSummary, DataSettings,
-    MemberProblem, MemberStatus, RESTORE_FAILED, RecoveryProgress, RestoreSource,
+    BackupPart, BackupProgress, BackupRequest, BackupSummary, DataSettings, MemberProblem,
+    MemberStatus, RESTORE_FAILED, RecoveryProgress, RestoreSource,
 };
 use serde::de::DeserializeOwned;
 use tokio::task::spawn_blocking;
@@ -171,16 +171,9 @@ impl Backups {
         request: &BackupRequest,
         snapshot: impl Fn() -> Result<S>,
     ) -> Result<Vec<BackupSummary>> {
-        let (name, destination) = (&request.name, request.destination.clone().normalized());
+        let (name, destination) = (&request.name, request.destination.clone());
         let started = Instant::now();
-        while self
-            .settings
-            .config()?
-            .destination
-            .map(BackupDestination::normalized)
-            .as_ref()
-            != Some(&destination)
-        {
+        while self.settings.config()?.destination.as_ref() != Some(&destination) {
             ensure!(
                 started.elapsed() < CONFIG_TIMEOUT && !self.stop.is_cancelled(),
                 "the member has not received the current spec.backup"

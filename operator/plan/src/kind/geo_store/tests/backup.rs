@@ -167,22 +167,7 @@ fn a_source_that_is_emptied_after_it_was_chosen_is_replaced() {
 }
 
 #[test]
-fn members_of_release_3_keep_doubtful_backups_in_addition() {
-    let keep = |it: &Scenario| {
-        let destination = it.desired().pools[0]
-            .backup
-            .config
-            .destination
-            .clone()
-            .unwrap();
-        (destination.keep, destination.normalized().keep)
-    };
-    let mut it = requested();
-    assert_eq!(keep(&it), (1, 1));
-    cut(&mut it, 0);
-    reconcile(&mut it);
-    assert_eq!(keep(&it), (2, 1));
-
+fn a_failed_verification_is_recorded() {
     let mut it = requested();
     let backups = it.resource["status"]["backup"]["backups"]
         .as_array_mut()
@@ -195,7 +180,6 @@ fn members_of_release_3_keep_doubtful_backups_in_addition() {
         &parse(json!({ "request": "new@0", "error": "part 0 is corrupt" })),
     );
     assert_eq!(reconcile(&mut it)["backups"][1]["failedVerification"], true);
-    assert_eq!(keep(&it), (2, 1));
 }
 
 #[test]
