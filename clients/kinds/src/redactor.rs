@@ -265,7 +265,7 @@ fn is_sensitive(name: &str) -> bool {
 fn visit(value: &mut Value, field: Field, action: &mut dyn FnMut(&mut String, Field)) {
     match value {
         Value::String(text) => {
-            // `status.stableSpec` and the last-applied annotation hold documents.
+            // `status.internal` and the last-applied annotation hold documents.
             if text.starts_with('{')
                 && let Ok(mut nested) = serde_json::from_str::<Value>(text)
             {
@@ -409,7 +409,7 @@ mod tests {
         let mut object = json!({
             "metadata": { "annotations": annotations, "managedFields": ["LEAK9"] },
             "spec": spec,
-            "status": { "stableSpec": spec.to_string(), "message": "refused LEAK1 and LEAK6" },
+            "status": { "internal": { "stableSpec": spec.to_string() }, "message": "refused LEAK1 and LEAK6" },
         });
         let mut redactor = Redactor::default();
         redactor.learn_from(&object);
