@@ -216,7 +216,7 @@ impl World {
                 }
             }
             let records = kind.oracle.records;
-            kind.oracle.read_output(&mut kind.brokers, true);
+            kind.oracle.read_output(&mut kind.brokers);
             if kind.oracle.records > records {
                 progress_ms = elapsed_ms;
             }
@@ -229,7 +229,7 @@ impl World {
                     return self.counters.add("savepoints restored");
                 }
                 epoch = cluster.metadata().checkpoint.epoch;
-                kind.oracle.on_checkpoint(&state_of(&cluster), true);
+                kind.oracle.on_checkpoint(&state_of(&cluster));
             }
             assert!(
                 elapsed_ms < progress_ms + RESTORE_TIMEOUT_MS,
