@@ -32,9 +32,10 @@ async function load(url, options) {
 /** Nodes with equal keys stand for the same thing in two renderings. @param {Node} node */
 function key(node) {
   if (!(node instanceof Element)) return node.nodeName;
-  const heading = node.matches("section") ? node.querySelector("h2")?.textContent : "";
+  const heading = node.querySelector(":scope:is(section) h2, :scope > summary")?.textContent;
+  const row = node.querySelector(":scope > [data-row]")?.getAttribute("data-row");
   const names = ["id", "name", "aria-label"].map((name) => node.getAttribute(name));
-  return [node.nodeName, node.classList[0], heading, ...names].join("|");
+  return [node.nodeName, node.classList[0], heading, row, ...names].join("|");
 }
 
 /**
@@ -51,6 +52,8 @@ function patch(shown, fresh) {
   }
   // dashboard.js owns its content.
   if (shown.id === "dashboard") return;
+  // Its lines would move under the reader.
+  if (shown.matches(".log pre") && !isAtEnd(shown)) return;
   for (const { name } of [...shown.attributes]) {
     if (!fresh.hasAttribute(name) && name !== "open" && name !== "aria-busy") shown.removeAttribute(name);
   }
@@ -71,10 +74,15 @@ function patch(shown, fresh) {
   for (const { node } of old) node.remove();
 }
 
+/** @param {Element} box */
+function isAtEnd(box) {
+  return box.scrollHeight - box.scrollTop - box.clientHeight < 8;
+}
+
 /** Runs `change`, and keeps a log at its end unless the reader has scrolled up. @param {() => void} change */
 function followingLog(change) {
   const before = main.querySelector(".log pre");
-  const wasAtEnd = !before || before.scrollHeight - before.scrollTop - before.clientHeight < 8;
+  const wasAtEnd = !before || isAtEnd(before);
   change();
   const log = main.querySelector(".log pre");
   if (log && wasAtEnd) log.scrollTop = log.scrollHeight;
@@ -192,6 +200,12 @@ document.addEventListener("submit", async (event) => {
 
 dialog.addEventListener("click", ({ target }) => {
   if (target instanceof Element && target.closest("[data-close]")) dialog.close();
+});
+dialog.addEventListener("input", ({ target }) => {
+  const plan = dialog.querySelector("[data-outdated-by-input]");
+  if (!(target instanceof Node) || !plan || plan.contains(target)) return;
+  const cancel = plan.querySelector("[data-close]");
+  plan.replaceChildren(...(cancel ? [cancel] : []));
 });
 dialog.addEventListener("close", () => dialog.open || dialog.replaceChildren());
 

@@ -152,7 +152,7 @@ test("the console of `quorate up`", async (t) => {
     assert.equal(await page.evaluate(() => document.activeElement.value), "planted");
     await page.check("logs");
     await page.goto(link(`logs?pod=demo-rcl-0&q=${PASSWORD.slice(0, 9)}`));
-    await page.shows("No lines.");
+    await page.shows("No match in the last 5,000 lines.");
     for (const tab of ["events", "spec"]) {
       await page.goto(link(tab));
       await page.check(tab);

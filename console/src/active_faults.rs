@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use quorate_faults::ActiveFault;
+use quorate_operations::status::fields::name;
 use serde_json::Value;
 use tokio::time::{Instant, sleep_until};
 
@@ -18,6 +19,7 @@ fn key(resource: &Value, member: &str) -> Key {
 }
 
 struct Held {
+    pod_uid: Value,
     participle: &'static str,
     ends: Instant,
     fault: Box<dyn ActiveFault>,
@@ -31,19 +33,20 @@ impl ActiveFaults {
     pub fn hold(
         self: &Rc<Self>,
         resource: &Value,
-        member: &str,
+        pod: &Value,
         participle: &'static str,
         fault: Box<dyn ActiveFault>,
         duration: Duration,
     ) {
         let (faults, key, ends) = (
             Rc::clone(self),
-            key(resource, member),
+            key(resource, name(pod)),
             Instant::now() + duration,
         );
         self.0.borrow_mut().insert(
             key.clone(),
             Held {
+                pod_uid: pod["metadata"]["uid"].clone(),
                 participle,
                 ends,
                 fault,
@@ -75,6 +78,18 @@ impl ActiveFaults {
         let own = faults.iter().filter(|(key, _)| key.0 == uid);
         own.map(|((_, member), held)| (member.clone(), held.participle, held.ends - Instant::now()))
             .collect()
+    }
+
+    /// Heals the faults of a resource that are not on one of `pods`.
+    pub async fn retain(&self, resource: &Value, pods: &[Value]) {
+        let (uid, _) = key(resource, "");
+        let is_gone = |key: &Key, held: &mut Held| {
+            key.0 == uid && pods.iter().all(|it| it["metadata"]["uid"] != held.pod_uid)
+        };
+        let gone = Vec::from_iter(self.0.borrow_mut().extract_if(.., is_gone));
+        for (_, held) in gone {
+            let _ = held.fault.heal().await;
+        }
     }
 
     pub async fn heal(&self, resource: &Value, member: &str) -> Result<()> {

@@ -5,6 +5,7 @@ use std::str::FromStr;
 
 use anyhow::{Result, anyhow};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use quorate_operations::status::format::count;
 
 /// The fields of a query string or of a form. An empty value counts as absent.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,7 +30,11 @@ impl Params {
     /// A parameter that must be a number if it is present.
     pub fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>> {
         let parse = |text: &str| {
-            let number = text.trim().parse();
+            // Pages show numbers with thousands separators, and people copy them.
+            let trimmed = text.trim();
+            let digits = trimmed.replace(',', "");
+            let is_grouped = digits.is_ascii() && count(&digits) == trimmed;
+            let number = T::from_str(if is_grouped { &digits } else { trimmed });
             number.map_err(|_| anyhow!("`{text}` is not a valid number for `{name}`"))
         };
         self.get(name).map(parse).transpose()
@@ -76,6 +81,13 @@ mod tests {
     fn a_link_keeps_changes_and_removes_parameters() {
         let params = Params::parse("a=1&b=2&c=3");
         assert_eq!(params.link_with(&[("b", "x"), ("c", "")]), "?a=1&b=x");
+    }
+
+    #[test]
+    fn a_number_may_have_thousands_separators() {
+        let number = |text| Params::parse(text).number::<u64>("from").ok().flatten();
+        assert_eq!(number("from=1,017"), Some(1017));
+        assert_eq!(number("from=1,5"), None);
     }
 
     #[test]

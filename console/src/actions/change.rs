@@ -13,8 +13,10 @@ use serde_json::{Value, json};
 
 use super::{ROLLOUT_VERBS, basis, has_volume};
 use crate::forms::{cancel_button, confirmation, ensure_basis};
+use crate::health::Health;
 use crate::page::Page;
 use crate::params::Params;
+use crate::widgets::format::counted;
 use crate::widgets::{Tone, error_box, hidden_field, message, notice, text_block};
 
 /// How often a patch is repeated because the operator wrote the status in between.
@@ -105,7 +107,7 @@ impl Change {
                 html! { (error_box(&anyhow::anyhow!(text))) div.buttons { (cancel_button()) } }
             }
         };
-        Ok(html! { (size_form(page)?) (plan) })
+        Ok(html! { (size_form(page)?) div data-outdated-by-input { (plan) } })
     }
 
     async fn steps_and_confirmation(self, page: &Page) -> Result<Html> {
@@ -151,13 +153,15 @@ fn size_path(page: &Page) -> Result<Vec<String>> {
     path.with_context(|| format!("a {} cannot be scaled", page.resource_type.kind))
 }
 
+fn current_size(page: &Page, resource: &Value) -> Result<Option<u64>> {
+    let path = size_path(page)?;
+    let size = path.iter().fold(resource, |inner, field| &inner[field]);
+    Ok(size.as_u64())
+}
+
 fn size_form(page: &Page) -> Result<Html> {
     let path = size_path(page)?;
-    let current = path
-        .iter()
-        .fold(page.resource(), |inner, field| &inner[field])
-        .as_u64();
-    let current = current.map(|size| size.to_string());
+    let current = current_size(page, page.resource())?.map(|size| size.to_string());
     let wanted = page.params.get("size");
     Ok(html! {
         form.toolbar action=(page.tab_link("action", &[])) data-dialog {
@@ -192,12 +196,41 @@ async fn dry_run(page: &Page, patch: &Value) -> Result<(Html, bool)> {
     {
         warnings.extend(restart_warnings(page.pods().await?));
     }
+    let size = |resource| current_size(page, resource).ok().flatten();
+    let pod_step = (!has_members).then(|| pod_step(patch, size(resource), size(&changed)));
+    if !has_members && size(&changed) == Some(0) {
+        warnings.push("No pod remains, so the application stops serving.".to_owned());
+    }
+    let redactor = page.redactor().await;
+    // The dry run does not see every cause, such as a missing Secret.
+    let health = Health::of(resource);
+    let is_degraded = health.tone <= Tone::Warn;
+    if is_degraded {
+        let cause = redactor.text(&health.message);
+        warnings.push(format!("This problem may remain after the change: {cause}"));
+    }
     let is_harmful = !result.final_state.is_ready || !warnings.is_empty();
     let plan = html! {
         @for warning in &warnings { (notice(Tone::Warn, warning)) }
-        (steps(&result, has_members, &*page.redactor().await))
+        (steps(&result, pod_step.as_deref(), is_degraded, &redactor))
     };
     Ok((plan, is_harmful))
+}
+
+/// What a scaling or a restart does to an application's pods. The dry run has no steps for them,
+/// because other controllers run them.
+fn pod_step(patch: &Value, before: Option<u64>, after: Option<u64>) -> String {
+    let is_restart = restart_patch()
+        .as_object()
+        .is_some_and(|fields| fields.keys().all(|it| patch["spec"].get(it).is_some()));
+    match (before, after) {
+        _ if is_restart => "A rollout replaces every pod.".to_owned(),
+        (_, Some(after)) if before != Some(after) => {
+            format!("The application gets {}.", counted(after, "pod"))
+        }
+        _ if patch.get("spec").is_some() => "The number of pods stays.".to_owned(),
+        _ => "The rollout's controller carries out the command.".to_owned(),
+    }
 }
 
 /// What a restart costs members that no other member can stand in for.
@@ -232,29 +265,37 @@ fn manifest(resource: &Value) -> Value {
     manifest
 }
 
-fn steps(result: &DryRunResult, has_members: bool, redactor: &Redactor) -> Html {
+/// `pod_step` is set for a kind without members.
+fn steps(
+    result: &DryRunResult,
+    pod_step: Option<&str>,
+    is_degraded: bool,
+    redactor: &Redactor,
+) -> Html {
     let end = &result.final_state;
-    let outcome = if has_members {
-        final_line(end)
-    } else {
-        end.message.clone()
+    let outcome = match (end.is_ready, pod_step) {
+        (false, Some(_)) => Some((Tone::Warn, end.message.clone())),
+        (true, Some(_)) => Some((Tone::Neutral, end.message.clone())),
+        (false, None) => Some((Tone::Warn, final_line(end))),
+        (true, None) => (!is_degraded).then(|| (Tone::Good, final_line(end))),
     };
     html! {
         p.muted { "A dry run of the operator predicts these steps. It assumes that nothing else fails." }
-        @if result.actions.is_empty() {
+        @if result.actions.is_empty() && pod_step.is_none() {
             p { "No member is started, restarted or removed." }
         } @else {
             ol.steps {
+                @if let Some(step) = pod_step { li { (step) } }
                 @for action in &result.actions {
                     li.refused[matches!(action.kind, ActionKind::Refuse(_))] { (message(&redactor.text(action_line(action).trim()))) }
                 }
             }
         }
-        (notice(if end.is_ready { Tone::Good } else { Tone::Warn }, message(&redactor.text(&outcome))))
+        @if let Some((tone, outcome)) = outcome { (notice(tone, message(&redactor.text(&outcome)))) }
         @for object in &result.objects {
             details {
                 summary { (object.object) @if object.is_new { " is created" } @else { " changes" } }
-                (text_block(&object.object, &redactor.text(&object.lines)))
+                (text_block(&object.object, redactor.text(&object.lines)))
             }
         }
     }
@@ -289,6 +330,20 @@ fn backup_steps(resource: &Value) -> Html {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_plan_says_what_happens_to_the_pods_of_an_application() {
+        let restart = json!({ "spec": restart_patch() });
+        assert_eq!(
+            pod_step(&restart, Some(2), Some(2)),
+            "A rollout replaces every pod."
+        );
+        let scale = json!({ "spec": { "replicas": 1 } });
+        assert_eq!(
+            pod_step(&scale, Some(2), Some(1)),
+            "The application gets 1 pod."
+        );
+    }
 
     #[test]
     fn a_restart_warns_of_data_that_is_only_in_memory() {

@@ -7,6 +7,7 @@ use maud::{Html, html};
 use quorate_faults::{Injector, LocalInjector};
 use quorate_lab_plan::{Fault, FaultAction};
 use quorate_operations::status::member_row::MemberRow;
+use quorate_resource_client::{container_status, main_container};
 
 use super::{basis, has_volume};
 use crate::forms::{confirmation, ensure_basis};
@@ -147,7 +148,7 @@ impl MemberFault {
         let duration = Duration::from_secs(seconds);
         page.context.faults.hold(
             page.resource(),
-            &victim.name,
+            victim.pod.as_ref().expect("a victim has a pod"),
             self.participle(),
             active,
             duration,
@@ -161,12 +162,29 @@ async fn victim<'a>(page: &'a Page, params: &Params) -> Result<&'a MemberRow> {
         .get("member")
         .context("the request names no member")?;
     let mut rows = page.statuses().await.iter();
-    let row = rows.find(|row| row.name == name && row.pod.is_some());
+    let row = rows.find(|row| row.name == name);
+    let found = row.and_then(|row| Some((row, row.pod.as_ref()?)));
+    let (row, pod) = found.with_context(|| format!("{} has no pod {name}", page.name()))?;
+    forget_deleted_pods(page).await;
     ensure!(
         !page.context.faults.affects(page.resource(), name),
         "{name} already has a fault; end that one first"
     );
-    row.with_context(|| format!("{} has no pod {name}", page.name()))
+    ensure!(
+        container_status(pod, main_container(pod))["state"]["running"].is_object(),
+        "{name} has no process that runs"
+    );
+    Ok(row)
+}
+
+/// Ends the faults whose pod is gone.
+pub(super) async fn forget_deleted_pods(page: &Page) {
+    let faults = &page.context.faults;
+    if !faults.of(page.resource()).is_empty()
+        && let Ok(pods) = page.pods().await
+    {
+        faults.retain(page.resource(), pods).await;
+    }
 }
 
 fn role(row: &MemberRow) -> Option<&str> {

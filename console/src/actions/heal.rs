@@ -19,7 +19,8 @@ pub(super) async fn heal(page: &Page, form: &Params) -> Result<String> {
 }
 
 /// A notice for each fault of this resource, with a button that ends it.
-pub(crate) fn active_faults(page: &Page) -> Html {
+pub(crate) async fn active_faults(page: &Page) -> Html {
+    super::fault::forget_deleted_pods(page).await;
     let own = page.context.faults.of(page.resource());
     if !own.is_empty() {
         page.refresh_every(REFRESH_INTERVAL);

@@ -10,7 +10,7 @@ use quorate_operations::status::summary;
 use crate::actions::backup_destination;
 use crate::page::Page;
 use crate::widgets::format::{ago, bytes};
-use crate::widgets::{Table, Tone, badge, card, empty, facts};
+use crate::widgets::{Table, Tone, badge, card, empty, facts, notice};
 
 pub(super) async fn render(page: &Page) -> Result<Html> {
     let resource = page.resource();
@@ -20,7 +20,10 @@ pub(super) async fn render(page: &Page) -> Result<Html> {
     let (spec, status) = (&resource["spec"]["backup"], &resource["status"]["backup"]);
     let redactor = page.redactor().await;
     let mut lines = vec![
-        ("Last backup", summary::backup(resource, Timestamp::now())),
+        (
+            "Last backup",
+            summary::last_backup(resource, Timestamp::now()),
+        ),
         (
             "Schedule",
             spec["schedule"].as_str().unwrap_or("on demand only").into(),
@@ -30,7 +33,6 @@ pub(super) async fn render(page: &Page) -> Result<Html> {
     for (title, field) in [
         ("Restored from", "restoredFrom"),
         ("Restore warning", "restoreWarning"),
-        ("Retention failed", "retentionError"),
     ] {
         lines.extend(
             status[field]
@@ -57,5 +59,12 @@ pub(super) async fn render(page: &Page) -> Result<Html> {
             td.num { @if let Ok(time) = text(&it["time"]).parse() { (ago(time)) } }
         }
     })?;
-    Ok(card("Backups", html! { (facts(lines)) (table) }))
+    let content = html! {
+        @for note in summary::backup_operations(resource, Timestamp::now()) {
+            (notice(Tone::Warn, redactor.text(&note)))
+        }
+        (facts(lines))
+        (table)
+    };
+    Ok(card("Backups", content))
 }

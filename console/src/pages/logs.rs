@@ -9,6 +9,7 @@ use quorate_resource_client::{LogOptions, containers};
 use serde_json::Value;
 
 use crate::page::Page;
+use crate::widgets::format::count;
 use crate::widgets::log::log_block;
 use crate::widgets::{Tone, card, empty, filter_form, notice, or_error, select_field, text_field};
 
@@ -34,7 +35,13 @@ pub(super) async fn render(page: &Page) -> Result<Html> {
         .map(|it| text(&it["name"]));
     let containers = Vec::from_iter(containers.map(|name| (name, name)));
     let lengths = [("", "200"), ("1000", "1,000"), ("5000", "5,000")];
-    let runs = [("", "Current"), ("previous", "Before the last restart")];
+    // A local log has the output of all runs.
+    let current = if page.context.is_local() {
+        "All"
+    } else {
+        "Current"
+    };
+    let runs = [("", current), ("previous", "Before the last restart")];
     let form = filter_form(
         "Show",
         html! {
@@ -60,9 +67,10 @@ async fn log(page: &Page, pod: &str) -> Result<Html> {
         lines <= MAX_LINES,
         "at most {MAX_LINES} lines are shown; `quorate logs` prints all"
     );
+    let wanted = page.params.get("q");
     let options = LogOptions {
         container: page.params.get("container").map(Into::into),
-        tail: Some(lines),
+        tail: Some(wanted.map_or(lines, |_| MAX_LINES)),
         previous: page.params.get("run") == Some("previous"),
         ..LogOptions::default()
     };
@@ -78,13 +86,17 @@ async fn log(page: &Page, pod: &str) -> Result<Html> {
         .logs(page.namespace(), pod, &options, sink)
         .await?;
     let (redactor, failures) = &*page.redactor_and_failures().await;
-    let wanted = page.params.get("q").unwrap_or_default();
     let log = String::from_utf8_lossy(&bytes);
-    let log = log_block(&format!("Log of {pod}"), &log, wanted, |it| {
+    let label = format!("Log of {pod}");
+    let log = log_block(&label, &log, wanted.unwrap_or_default(), lines, |it| {
         redactor.text(it)
     });
+    let absence = match wanted {
+        Some(_) => format!("No match in the last {} lines.", count(MAX_LINES)),
+        None => "No lines.".to_owned(),
+    };
     Ok(html! {
         @for failure in failures { (notice(Tone::Warn, format!("Could not read {failure}"))) }
-        @if let Some(log) = log { div.log { (log) } } @else { (empty("No lines.")) }
+        @if let Some(log) = log { div.log { (log) } } @else { (empty(absence)) }
     })
 }

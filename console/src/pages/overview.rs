@@ -38,12 +38,13 @@ pub(super) async fn render(page: &Page) -> Result<Html> {
         let recent = events.iter().rev().take(RECENT_EVENTS);
         events::table().rows(recent.map(|event| events::row(event, &redactor)))
     });
+    let faults = actions::active_faults(page).await;
     Ok(html! {
         (lost_quorum(rows).unwrap_or_default())
         (operator)
         (health(page, &redactor))
         (alerts)
-        (actions::active_faults(page))
+        (faults)
         (figures(page, rows))
         (rollout(page, rows, &redactor))
         (traffic)

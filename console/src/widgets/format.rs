@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use maud::{Html, html};
 use quorate_kind_clients::table::age;
 
-pub(crate) use quorate_operations::status::format::{bytes, count, duration};
+pub(crate) use quorate_operations::status::format::{bytes, count, counted, duration};
 pub(crate) use quorate_operations::status::objectives::percent;
 
 /// Events per second.

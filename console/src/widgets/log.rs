@@ -78,11 +78,13 @@ fn parse<'a>(line: &'a str, style: &mut Style) -> Spans<'a> {
     spans.filter(|(_, text)| !text.is_empty()).collect()
 }
 
-/// The masked lines that contain `wanted`, in a box that scrolls. `None` if there is no such line.
+/// The last `max_lines` masked lines that contain `wanted` in any case, in a box that scrolls.
+/// `None` if there is no such line.
 pub(crate) fn log_block(
     label: &str,
     log: &str,
     wanted: &str,
+    max_lines: usize,
     mask: impl FnOnce(&str) -> String,
 ) -> Option<Html> {
     let mut style = Style::default();
@@ -96,20 +98,22 @@ pub(crate) fn log_block(
         styled.entry(text).or_default().push_back(spans);
     }
     let masked = mask(&plain);
+    let wanted = wanted.to_lowercase();
     let mut lines = Vec::new();
     // Filtering comes second, or a search could reveal a secret character by character.
     for line in masked
         .split_inclusive('\n')
-        .filter(|it| it.contains(wanted))
+        .filter(|it| it.to_lowercase().contains(&wanted))
     {
         lines.push(match styled.get_mut(line).and_then(VecDeque::pop_front) {
             Some(spans) => draw(&spans),
             None => draw(&[(Style::default(), line)]),
         });
     }
+    let lines = &lines[lines.len().saturating_sub(max_lines)..];
     (!lines.is_empty()).then(|| html! {
         // HTML drops a newline that directly follows `<pre>`.
-        pre.block tabindex="0" role="group" aria-label=(label) { "\n" @for line in &lines { (line) } }
+        pre.block tabindex="0" role="group" aria-label=(label) { "\n" @for line in lines { (line) } }
     })
 }
 
@@ -128,7 +132,7 @@ mod tests {
     use super::*;
 
     fn shown(log: &str) -> String {
-        let block = log_block("Log", log, "", |text| text.replace("secret", "X"))
+        let block = log_block("Log", log, "", 100, |text| text.replace("secret", "X"))
             .unwrap()
             .into_string();
         block.split_once('\n').unwrap().1.replace("</pre>", "")
@@ -149,6 +153,12 @@ mod tests {
             );
         }
         assert_eq!(shown("\x07\x1b[38;5m\x1b[999mé\x1b[3é"), "\\u0007é3é");
+    }
+
+    #[test]
+    fn a_search_ignores_case_and_keeps_the_last_matches() {
+        let block = log_block("Log", "ERROR 1\nError 2\nfine\n", "error", 1, str::to_owned);
+        assert!(block.unwrap().into_string().ends_with(">\nError 2\n</pre>"));
     }
 
     #[test]

@@ -99,14 +99,14 @@ pub(crate) fn empty(text: impl ToHtml) -> Html {
 }
 
 /// Preformatted text, such as a value or a log. It scrolls, also with the keyboard.
-pub(crate) fn text_block(label: &str, text: &str) -> Html {
+pub(crate) fn text_block(label: &str, text: impl ToHtml) -> Html {
     // HTML drops a newline that directly follows `<pre>`.
     html! { pre.block tabindex="0" role="group" aria-label=(label) { "\n" (text) } }
 }
 
 /// A form that loads the same page with its fields as the parameters.
 pub(crate) fn filter_form(button: &str, fields: Html) -> Html {
-    html! { form.toolbar method="get" { (fields) button { (button) } } }
+    html! { form.toolbar method="get" autocomplete="off" { (fields) button { (button) } } }
 }
 
 pub(crate) fn text_field(label: &str, name: &str, value: Option<&str>) -> Html {

@@ -16,6 +16,13 @@ pub fn count(number: impl ToString) -> String {
     grouped
 }
 
+/// A number with a noun whose plural ends in `s`.
+pub fn counted(number: impl ToString, noun: &str) -> String {
+    let number = count(number);
+    let ending = if number == "1" { "" } else { "s" };
+    format!("{number} {noun}{ending}")
+}
+
 pub fn bytes(size: u64) -> String {
     const UNITS: [&str; 7] = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
     match size.checked_ilog(1024) {

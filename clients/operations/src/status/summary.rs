@@ -9,6 +9,13 @@ use super::fields::{items, text};
 
 /// The last backup, and any operation that runs or has failed since.
 pub fn backup(resource: &Value, now: Timestamp) -> String {
+    let mut parts = vec![last_backup(resource, now)];
+    parts.extend(backup_operations(resource, now));
+    parts.join("; ")
+}
+
+/// The name, the age and the marks of the newest backup.
+pub fn last_backup(resource: &Value, now: Timestamp) -> String {
     let status = &resource["status"]["backup"];
     let last = items(&status["backups"]).last();
     let mut line = match last {
@@ -28,26 +35,36 @@ pub fn backup(resource: &Value, now: Timestamp) -> String {
             line += note;
         }
     }
+    line
+}
+
+/// The operations that run or have failed. They may concern any backup.
+pub fn backup_operations(resource: &Value, now: Timestamp) -> Vec<String> {
+    let status = &resource["status"]["backup"];
+    let mut notes = Vec::new();
     for trigger in ["scheduled", "requested"] {
         let operation = &status[trigger];
         let Some(start) = operation["startTime"].as_str() else {
             continue;
         };
         if operation["completionTime"].is_null() {
-            line += &format!("; a {trigger} operation has run for {}", age(start, now));
+            notes.push(format!(
+                "a {trigger} operation has run for {}",
+                age(start, now)
+            ));
         } else if let Some(error) = operation["error"].as_str()
             && start >= text(&status["lastSuccessTime"])
         {
-            line += &format!(
-                "; a {trigger} operation failed {} ago: {error}",
+            notes.push(format!(
+                "a {trigger} operation failed {} ago: {error}",
                 age(start, now)
-            );
+            ));
         }
     }
     if let Some(error) = status["retentionError"].as_str() {
-        line += &format!("; retention failed: {error}");
+        notes.push(format!("retention failed: {error}"));
     }
-    line
+    notes
 }
 
 /// When the certificate expires.

@@ -14,7 +14,7 @@ use crate::kinds::shared::figures::number_cell;
 use crate::kinds::shared::key_browser::bytes_parameter;
 use crate::kinds::shared::members;
 use crate::page::Page;
-use crate::widgets::format::{bytes, duration};
+use crate::widgets::format::{bytes, counted, duration};
 use crate::widgets::{
     PAGE_SIZE, Table, Tone, badge, card, empty, facts, filter_form, or_error, pager, select_field,
     text_field,
@@ -78,12 +78,17 @@ fn ttl(info: &KeyInfo) -> String {
 async fn list(page: &Page, primaries: &[Member]) -> Result<Html> {
     let params = &page.params;
     let pattern = params.get("match").unwrap_or("*");
-    let KeyPage { mut keys, next } = if pattern.contains(['*', '?', '[', '\\']) {
-        scan(page, primaries, pattern).await?
-    } else {
-        look_up(page, primaries, pattern).await?
-    };
-    keys.sort_by(|a, b| a.key.cmp(&b.key));
+    let mut found = KeyPage::default();
+    if pattern.contains(['*', '?', '[', '\\']) {
+        found = scan(page, primaries, pattern).await?;
+    }
+    let KeyPage { mut keys, next } = found;
+    // A name such as `cart[42]` is also a pattern, which does not match it.
+    if params.get("match").is_some() && params.get("member").is_none() {
+        keys.extend(look_up(page, primaries, pattern).await?);
+    }
+    keys.sort_by(|a, b| (&a.key, &a.member).cmp(&(&b.key, &b.member)));
+    keys.dedup_by(|a, b| a.key == b.key && a.member == b.member);
     let table = Table::new("Keys")
         .column("Key")
         .column("Type")
@@ -113,11 +118,11 @@ async fn list(page: &Page, primaries: &[Member]) -> Result<Html> {
             next.map(|(member, cursor)| link(&member, &cursor.to_string())),
         ),
     ];
-    let summary = format!("{} keys on this page", keys.len());
+    let summary = format!("{} on this page", counted(keys.len(), "key"));
     Ok(html! { (table.rows(rows)) (pager("Keys", &summary, &links)) })
 }
 
-async fn look_up(page: &Page, primaries: &[Member], key: &str) -> Result<KeyPage> {
+async fn look_up(page: &Page, primaries: &[Member], key: &str) -> Result<Vec<KeyInfo>> {
     let mut keys = Vec::new();
     for member in primaries {
         let mut keyspace = Keyspace::open(page, member).await?;
@@ -125,7 +130,7 @@ async fn look_up(page: &Page, primaries: &[Member], key: &str) -> Result<KeyPage
         keyspace.release(page);
     }
     keys.retain(|info| page.params.get("type").is_none_or(|it| it == info.kind));
-    Ok(KeyPage { keys, next: None })
+    Ok(keys)
 }
 
 async fn scan(page: &Page, primaries: &[Member], pattern: &str) -> Result<KeyPage> {

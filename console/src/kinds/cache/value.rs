@@ -4,9 +4,9 @@ use anyhow::{Context, Result, bail};
 use maud::{Html, html};
 
 use super::keyspace::{KeyInfo, Keyspace, strings};
-use crate::kinds::shared::data::{MAX_BLOCK_BYTES, block, expandable};
+use crate::kinds::shared::data::{MAX_BLOCK_BYTES, expandable, partial_block};
 use crate::params::Params;
-use crate::widgets::format::{bytes, count};
+use crate::widgets::format::count;
 use crate::widgets::{PAGE_SIZE, Paging, Table, pager};
 
 pub async fn render(params: &Params, keyspace: &mut Keyspace, info: &KeyInfo) -> Result<Html> {
@@ -52,17 +52,15 @@ impl ValueReader<'_> {
     /// `GET` would transfer a value of any size, and could call the origin.
     async fn string(&mut self) -> Result<Html> {
         let length = self.length("STRLEN").await?;
-        let last = (MAX_BLOCK_BYTES - 1).to_string();
+        // One more byte shows whether the block would end inside a character.
+        let last = MAX_BLOCK_BYTES.to_string();
         let start = self
             .keyspace
             .call(&command("GETRANGE", self.key, &["0", &last]))
             .await?;
         Ok(html! {
             h3 { "Value" }
-            (block("Value", start.content()))
-            @if length > MAX_BLOCK_BYTES {
-                p.muted { "The first " (bytes(MAX_BLOCK_BYTES as u64)) " of " (bytes(length as u64)) "." }
-            }
+            (partial_block("Value", start.content(), length))
         })
     }
 
@@ -122,7 +120,7 @@ impl ValueReader<'_> {
         }
         let rows = entries.iter().take(PAGE_SIZE).map(|(id, fields)| {
             html! {
-                td.mono.nowrap { (id) }
+                td.mono.nowrap data-row=(id) { (id) }
                 td { dl.facts {
                     @for [name, value] in fields.as_chunks::<2>().0 {
                         dt { (expandable("Field", name)) } dd { (expandable("Value", value)) }

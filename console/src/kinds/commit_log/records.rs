@@ -13,7 +13,7 @@ use super::fetch::{Decoded, MAX_CONCURRENT_READS, PartitionRecords, Record, read
 use super::search;
 use crate::kinds::shared::data::{Payload, expandable, preview};
 use crate::page::Page;
-use crate::widgets::format::{bytes, count};
+use crate::widgets::format::{bytes, count, counted};
 use crate::widgets::{
     PAGE_SIZE, Table, Tone, card, empty, filter_form, notice, or_error, pager, text_field,
 };
@@ -70,7 +70,7 @@ async fn search_results(page: &Page, topic: Topic) -> Result<Html> {
     let summary = format!("{} offsets are not searched yet", count(found.remaining));
     Ok(html! {
         p.muted {
-            "Found " (found.records.len()) " in " (count(found.scanned)) " records, oldest first. "
+            "Found " (found.records.len()) " in " (counted(found.scanned, "record")) ", oldest first. "
             @if found.remaining == 0 { "The search has reached the end." }
         }
         @if found.incomplete > 0 {
@@ -173,7 +173,10 @@ async fn newest(page: &Page, mut topic: Topic) -> Result<Html> {
 
 fn unreadable(found: &PartitionRecords) -> Html {
     let (records, partition) = (found.unreadable, found.partition);
-    let text = format!("{records} records of partition {partition} cannot be decompressed.");
+    let text = format!(
+        "{} of partition {partition} cannot be decompressed.",
+        counted(records, "record")
+    );
     html! { @if records > 0 { (notice(Tone::Warn, text)) } }
 }
 
@@ -188,7 +191,7 @@ fn table<'a>(records: impl Iterator<Item = (usize, &'a Record)>) -> Html {
         .if_empty("There are no committed records at these offsets.");
     table.rows(records.map(|(partition, record)| {
         html! {
-            td { (partition) }
+            td data-row={ (partition) "/" (record.offset) } { (partition) }
             td.num { (record.offset) }
             td.nowrap {
                 @if let Ok(time) = Timestamp::from_millisecond(record.timestamp) { (format!("{time:.3}")) }

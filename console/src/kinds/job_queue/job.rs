@@ -134,19 +134,25 @@ async fn tenant_redactor(page: &Page, tenant: &Value) -> Result<Redactor> {
 async fn log(page: &Page, api: &Api<'_>, job: &Value) -> Result<Html> {
     let id = job["id"].to_string();
     let log = api.bytes(&format!("jobs/{id}/logs")).await?;
-    let end = last_lines(&log);
+    let log = String::from_utf8_lossy(&log);
     let redactor = page.redactor().await;
     let tenant_redactor = tenant_redactor(page, &job["tenant"]).await;
-    let mask = |text: &str| match &tenant_redactor {
-        Ok(tenant) => redactor.text(&tenant.text(text)),
-        Err(_) => redactor.text(text),
+    let mut is_cut = false;
+    // Cutting comes second, so that the redactors see each secret whole.
+    let mask = |text: &str| {
+        let masked = match &tenant_redactor {
+            Ok(tenant) => redactor.text(&tenant.text(text)),
+            Err(_) => redactor.text(text),
+        };
+        is_cut = masked.len() > MAX_LOG_BYTES;
+        end_of(&masked).to_owned()
     };
-    let Some(shown) = log_block("Log", &String::from_utf8_lossy(end), "", mask) else {
+    let Some(shown) = log_block("Log", &log, "", usize::MAX, mask) else {
         return Ok(empty("The job has written nothing."));
     };
     Ok(html! {
-        @if end.len() < log.len() {
-            p.muted { "This is the end of the log. " code { "quorate jobs logs " (id) } " prints all of it." }
+        @if is_cut {
+            p.muted { "This is the end of the log. " code { "quorate jobs logs " (id) } " prints what the JobQueue keeps of it." }
         }
         @if let Err(error) = tenant_redactor {
             p.muted { "The values of the tenant's Secrets are not masked: " (error) }
@@ -155,13 +161,13 @@ async fn log(page: &Page, api: &Api<'_>, job: &Value) -> Result<Html> {
     })
 }
 
-/// Starts at a line if it can, so that the redactor sees a secret whole.
-fn last_lines(log: &[u8]) -> &[u8] {
+/// Starts at a line, unless that would leave out much of what fits.
+fn end_of(log: &str) -> &str {
     if log.len() <= MAX_LOG_BYTES {
         return log;
     }
-    let end = &log[log.len() - MAX_LOG_BYTES..];
-    let line_end = end[..end.len() - 1].iter().position(|byte| *byte == b'\n');
+    let end = &log[log.ceil_char_boundary(log.len() - MAX_LOG_BYTES)..];
+    let line_end = end.find('\n').filter(|at| *at < MAX_LOG_BYTES / 16);
     line_end.map_or(end, |at| &end[at + 1..])
 }
 
@@ -197,12 +203,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_long_log_is_cut_at_a_line_unless_it_has_only_one() {
-        let long = "x".repeat(MAX_LOG_BYTES);
-        assert_eq!(last_lines(format!("{long}\nlast\n").as_bytes()), b"last\n");
-        assert_eq!(
-            last_lines(format!("{long}\n").as_bytes()).len(),
-            MAX_LOG_BYTES
-        );
+    fn a_long_log_is_cut_at_a_line_unless_that_line_is_long() {
+        assert!(end_of(&"a line\n".repeat(MAX_LOG_BYTES)).starts_with("a line\n"));
+        let log = "é".repeat(100_000) + "\nlast\n!";
+        assert_eq!(end_of(&log).len(), MAX_LOG_BYTES - 1);
     }
 }

@@ -2,7 +2,6 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use maud::{Html, html};
-use quorate_kind_clients::kv::printable;
 use serde::Deserialize;
 
 use crate::widgets::format::bytes;
@@ -41,32 +40,46 @@ impl Payload {
     }
 }
 
-/// The start of the data on one line. Control characters and invalid UTF-8 are escaped.
+/// The start of the data on one line.
 pub fn preview(data: &[u8]) -> Html {
     let start = truncate(data, MAX_PREVIEW_BYTES);
     html! {
         @if data.is_empty() {
             span.muted { "empty" }
         } @else {
-            span.mono.data { (printable(start)) @if start.len() < data.len() { "…" } }
+            span.mono.data { (escaped(start, &[])) @if start.len() < data.len() { "…" } }
         }
     }
 }
 
 /// The data with its line breaks, in a box that scrolls.
 pub fn block(label: &str, data: &[u8]) -> Html {
+    partial_block(label, data, data.len())
+}
+
+/// A [`block`] of a value of `length` bytes. `data` is all of it, or more than a block shows.
+pub fn partial_block(label: &str, data: &[u8], length: usize) -> Html {
     let start = truncate(data, MAX_BLOCK_BYTES);
-    let is_readable = |c: char| !c.is_control() || matches!(c, '\n' | '\t');
-    let text = match str::from_utf8(start) {
-        Ok(text) if text.chars().all(is_readable) => text.to_owned(),
-        _ => printable(start),
-    };
     html! {
-        (text_block(label, &text))
-        @if start.len() < data.len() {
-            p.muted {
-                "The first " (bytes(start.len() as u64)) " of " (bytes(data.len() as u64)) "."
+        (text_block(label, escaped(start, &['\n', '\t'])))
+        @if start.len() < length {
+            p.muted { "The first " (bytes(start.len() as u64)) " of " (bytes(length as u64)) "." }
+        }
+    }
+}
+
+/// Text as it is stored. Invalid UTF-8 and the control characters that are not `kept` become
+/// escapes, which their style tells apart from a stored backslash.
+fn escaped(data: &[u8], kept: &[char]) -> Html {
+    let is_escaped = |it: char| it.is_control() && !kept.contains(&it);
+    html! {
+        @for chunk in data.utf8_chunks() {
+            @for part in chunk.valid().split_inclusive(is_escaped) {
+                @let text = part.trim_end_matches(is_escaped);
+                (text)
+                @if text.len() < part.len() { span.escape { (part[text.len()..].escape_default().to_string()) } }
             }
+            @if !chunk.invalid().is_empty() { span.escape { (chunk.invalid().escape_ascii().to_string()) } }
         }
     }
 }
@@ -97,8 +110,19 @@ mod tests {
     fn markup_and_binary_data_stay_text() {
         for shown in [preview(b"<b>\0\xff"), block("Value", b"<b>\0\xff")] {
             let shown = shown.into_string();
-            assert!(shown.contains(r"&lt;b&gt;\u{0}\xff"), "{shown}");
+            let expected =
+                r#"&lt;b&gt;<span class="escape">\u{0}</span><span class="escape">\xff</span>"#;
+            assert!(shown.contains(expected), "{shown}");
         }
+    }
+
+    #[test]
+    fn backslashes_and_line_ends_appear_as_stored() {
+        let shown = preview(br"C:\\tmp").into_string();
+        assert!(shown.contains(r">C:\\tmp<"), "{shown}");
+        let shown = block("Value", b"a\\b\r\nc").into_string();
+        let expected = "a\\b<span class=\"escape\">\\r</span>\nc";
+        assert!(shown.contains(expected), "{shown}");
     }
 
     #[test]

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use super::data::{Base64, block, preview};
 use super::figures::number_cell;
 use crate::page::{Page, status_of};
-use crate::widgets::format::{bytes, count};
+use crate::widgets::format::{bytes, count, counted};
 use crate::widgets::{
     PAGE_SIZE, Table, Tone, card, empty, facts, filter_form, notice, or_error, pager, text_field,
 };
@@ -105,7 +105,7 @@ impl KeyBrowser {
             ("First", start.map(|_| link("start", b""))),
             ("Next", found.next.as_ref().map(|key| link("start", &key.0))),
         ];
-        let summary = format!("{} keys on this page", found.entries.len());
+        let summary = format!("{} on this page", counted(found.entries.len(), "key"));
         Ok(html! { (warning) (table.rows(rows)) (pager("Keys", &summary, &links)) })
     }
 

@@ -147,7 +147,7 @@ fn plan(page: &Page, reports: &Replies<Report>, redactor: &Redactor) -> Result<H
         (table)
         details {
             summary { "What each node computes" }
-            (text_block("Explanation", &redactor.text(&first.explanation)))
+            (text_block("Explanation", redactor.text(&first.explanation)))
         }
     })
 }

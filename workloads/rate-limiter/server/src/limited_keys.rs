@@ -4,6 +4,7 @@
 pub mod http;
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -103,8 +104,16 @@ fn mask(value: &str) -> String {
         .collect()
 }
 
+/// A long text ends with its hash, so that clients which add up the members' lists keep it apart
+/// from others with the same start.
 fn truncate(text: &str) -> String {
-    text.chars().take(MAX_CHARS).collect()
+    if text.chars().nth(MAX_CHARS).is_none() {
+        return text.to_owned();
+    }
+    let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(text);
+    let suffix = format!("… {:08x}", hash >> 32);
+    let start = text.chars().take(MAX_CHARS - suffix.chars().count());
+    start.chain(suffix.chars()).collect()
 }
 
 struct Entry {
@@ -278,6 +287,8 @@ mod tests {
             ("user", &long),
         ]);
         let values: Vec<_> = values.descriptor.into_values().collect();
-        assert_eq!(values, ["****cdef", "****", &long[..2 * MAX_CHARS]]);
+        assert_eq!(values, ["****cdef", "****", &truncate(&long)]);
+        assert_eq!(truncate(&long).chars().count(), MAX_CHARS);
+        assert_ne!(truncate(&long), truncate(&(long + "x")));
     }
 }

@@ -8,7 +8,7 @@ use serde::Deserialize;
 
 use super::{GROUP_FREE_BYTES, KindVitals, Readings, Sources};
 use crate::status::fields::text;
-use crate::status::format::{count, duration};
+use crate::status::format::{count, counted, duration};
 use crate::status::members::leader;
 
 pub(super) const VITALS: KindVitals = KindVitals {
@@ -48,10 +48,7 @@ fn read(sources: &Sources<'_>) -> Readings {
             "Job",
             Some(format!("{:?}, attempt {}{origin}", job.phase, job.attempt)),
         ),
-        (
-            "Input lag",
-            Some(format!("{} records", count(job.lag_records))),
-        ),
+        ("Input lag", Some(counted(job.lag_records, "record"))),
         ("Watermark", watermark(&job, sources.now)),
         ("Bad records", Some(dropped)),
         ("Checkpoint", Some(checkpoint)),
