@@ -27,6 +27,7 @@ impl World {
         let pause = self.rng.u64(..ms(50));
         self.after(pause, Event::Bulk);
         self.elect_unclean();
+        self.stop_bulk_follower();
         if self.now() < self.kind.bulk.busy_until {
             return;
         }
@@ -37,6 +38,24 @@ impl World {
                 self.reconnect_and_deliver(CONNECTION, at, frame);
             }
             None => self.kind.bulk.broker = (at + 1) % self.nodes.len(),
+        }
+    }
+
+    /// Stops a follower for the rest of the faults. It misses the removal of tombstones, and so must
+    /// copy the whole log while the cluster recovers.
+    fn stop_bulk_follower(&mut self) {
+        let is_due = self.kind.parameters.long_copies
+            && !self.kind.bulk.has_stopped_follower
+            && self.phase == Phase::Faults
+            && self.now() > self.nemesis.start + self.nemesis.duration / 3;
+        let Some(partition) = self.kind.metadata.partition(TOPIC, 0).filter(|_| is_due) else {
+            return;
+        };
+        let mut replicas = partition.replicas.iter().copied();
+        if let Some(follower) = replicas.rfind(|it| *it != partition.leader) {
+            self.kind.bulk.has_stopped_follower = true;
+            self.counters.add("followers that must copy a long log");
+            self.kill(follower as usize);
         }
     }
 

@@ -82,6 +82,7 @@ impl Kind for CommitLog {
         "damaged tails of an only replica",
         "damaged tails of a sole ISR member",
         "partitions compacted",
+        "followers that must copy a long log",
         "leader crashes during an ISR expansion",
         "preferred leader elections",
         "static member restarts",

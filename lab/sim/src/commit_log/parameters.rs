@@ -313,10 +313,9 @@ impl Parameters {
             },
             small_raft_limits: !is_calm && rng.bool(),
         };
-        if !is_calm && brokers > 1 && focus == 7 && rng.u8(..3) == 0 {
+        if !is_calm && brokers > 2 && focus == 7 && rng.bool() {
             parameters.long_copies = true;
             parameters.compacts = true;
-            parameters.crashes = true;
             // A follower that fetches less often does not keep tombstones from expiring.
             parameters.max_replica_lag = ms(300);
         }

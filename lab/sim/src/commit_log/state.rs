@@ -219,6 +219,8 @@ pub struct BulkClient {
     /// The value at each offset that any replica has held as committed.
     pub(super) committed: BTreeMap<i64, u64>,
     pub(super) allows_unclean_election: bool,
+    /// Whether a follower was stopped until the end of the faults.
+    pub(super) has_stopped_follower: bool,
 }
 
 pub(super) const CONSUMERS: usize = 3;

@@ -40,13 +40,18 @@ impl Partition {
         }
         let started = log.begin_clean(log.last_stable(limit), policy, now);
         let mut job = self.check_storage(started).ok()??;
-        job.keeps_tombstones = self
-            .leader_state()
-            .is_ok_and(|lead| lead.has_follower_behind(limit, now - max_lag));
-        if planted!(CompactionRestartsCopy) {
-            job.keeps_tombstones = false;
-        }
+        job.keeps_tombstones = self.is_being_copied(max_lag, now);
         Some(job)
+    }
+
+    /// Whether a follower that has fetched within `max_lag` lacks committed records.
+    fn is_being_copied(&self, max_lag: Millis, now: Millis) -> bool {
+        if planted!(CompactionRestartsCopy) {
+            return false;
+        }
+        let limit = self.high_watermark().unwrap_or(self.committed_end);
+        self.leader_state()
+            .is_ok_and(|lead| lead.has_follower_behind(limit, now - max_lag))
     }
 
     /// Applies the result of a compaction step.
@@ -54,6 +59,8 @@ impl Partition {
         &mut self,
         mut clean: CleanJob,
         result: Result<(), LogError>,
+        max_lag: Millis,
+        now: Millis,
     ) -> Option<CleanJob> {
         if let Some(error) = clean.sort_error.take() {
             let message = format!(
@@ -61,6 +68,8 @@ impl Partition {
             );
             self.errors.record(Task::Storage, message);
         }
+        // Each further step would restart the copy of a follower that has returned meanwhile.
+        clean.keeps_tombstones |= self.is_being_copied(max_lag, now);
         let ended = self.log.as_mut().ok()?.end_clean(clean, result);
         self.check_storage(ended).ok().flatten()
     }

@@ -275,10 +275,49 @@ fn tombstones_stay_while_a_follower_copies_the_log() {
         let mut next = Some(partition.begin_clean(100, now).unwrap());
         while let Some(mut job) = next {
             let result = job.run();
-            next = partition.end_clean(job, result);
+            next = partition.end_clean(job, result, 100, now);
         }
         assert_eq!(partition.log().unwrap().tombstone_horizon() > 0, is_removed);
     }
+}
+
+#[test]
+fn a_running_compaction_keeps_tombstones_for_a_follower_that_returns() {
+    let mut partition = follower(1);
+    let settings = TopicSettings {
+        compacts: true,
+        delete_retention: 1,
+        segment_bytes: 100,
+        ..TopicSettings::default()
+    };
+    partition.assign(1, &state_with(1, &[1]), 1, &settings);
+    for (now, batches, returns) in [(10, 10, false), (20, 40, true)] {
+        for key in 0..batches {
+            let record = NewRecord {
+                key: Some(&[now as u8, key]),
+                ..NewRecord::default()
+            };
+            let tombstone = build_batch(&[record], ProducerStamp::NONE);
+            partition.append(&tombstone, Acks::Leader, now).unwrap();
+        }
+        flush(&mut partition);
+        let mut next = Some(partition.begin_clean(100, now).unwrap());
+        if returns {
+            let position = ReplicaPosition {
+                epoch: 2,
+                revision: 1,
+                last_epoch: -1,
+                ..ReplicaPosition::default()
+            };
+            partition.update_follower(0, 5, position, now);
+        }
+        while let Some(mut job) = next {
+            let result = job.run();
+            next = partition.end_clean(job, result, 100, now);
+        }
+    }
+    // Only the first step has removed tombstones.
+    assert!(partition.log().unwrap().tombstone_horizon() <= 2);
 }
 
 #[test]
@@ -307,7 +346,7 @@ fn a_requested_compaction_ignores_the_dirty_ratio_only_until_it_is_done() {
         let has_begun = next.is_some();
         while let Some(mut job) = next {
             let result = job.run();
-            next = partition.end_clean(job, result);
+            next = partition.end_clean(job, result, 100, 0);
         }
         has_begun
     };

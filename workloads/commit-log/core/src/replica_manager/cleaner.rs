@@ -47,7 +47,12 @@ impl ReplicaManager {
         result: Result<(), LogError>,
         now: Millis,
     ) -> Option<CleanJob> {
-        let next = self.partitions.get_mut(&id)?.end_clean(clean, result);
+        let next = self.partitions.get_mut(&id)?.end_clean(
+            clean,
+            result,
+            self.settings.max_replica_lag,
+            now,
+        );
         // Fails the delayed operations if the step found corruption.
         self.complete_delayed(id, now);
         next
