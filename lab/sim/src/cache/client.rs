@@ -186,36 +186,37 @@ impl World {
         self.end_round_soon(at);
     }
 
-    /// A client sends twice the backlog at once. The primary must stop reading before a member that
-    /// it copies to falls out of the backlog, or that copy would never end.
+    /// A client writes for more rounds than the send window holds, before any acknowledgement arrives.
+    /// The primary must stop reading before a member that it copies to falls out of the backlog, or
+    /// that copy would never end.
     pub(super) fn run_pipeline(&mut self, at: usize) {
-        let (now, clock) = (self.now(), self.clock(at));
-        let Some(Process {
-            node,
-            store,
-            stalled: None,
-            ..
-        }) = &mut self.nodes[at].process
-        else {
-            return;
-        };
-        let is_writable =
-            matches!(node.role(), Role::Primary { .. }) && node.admits(true, clock).is_ok();
-        let key = keys_in(store.engine.served_slots()).next();
-        let Some(key) = key.filter(|_| is_writable) else {
-            return;
-        };
-        let end = node.offset() + 2 * self.kind.parameters.settings.backlog;
-        while node.offset() < end
-            && !node.should_throttle_writes(clock)
-            && store.write_and_delete(key, now).is_some()
-        {
-            node.on_executed(&mut store.data(now));
+        for _ in 0..self.kind.parameters.settings.send_window + 3 {
+            if self.write_half_of_backlog(at).is_none() {
+                return;
+            }
+            self.end_round(at);
         }
-        let is_throttled = node.should_throttle_writes(clock);
+    }
+
+    /// Returns `None` if the node takes no further writes.
+    fn write_half_of_backlog(&mut self, at: usize) -> Option<()> {
+        let (now, clock) = (self.now(), self.clock(at));
+        let process = self.nodes[at].process.as_mut();
+        let Process { node, store, .. } = process.filter(|it| it.stalled.is_none())?;
+        if !matches!(node.role(), Role::Primary { .. }) || node.admits(true, clock).is_err() {
+            return None;
+        }
+        let key = keys_in(store.engine.served_slots()).next()?;
+        let end = node.offset() + self.kind.parameters.settings.backlog / 2;
+        let mut has_written = false;
+        while node.offset() < end && !node.should_throttle_writes(clock) {
+            store.write_and_delete(key, now)?;
+            node.on_executed(&mut store.data(now));
+            has_written = true;
+        }
         self.counters
-            .add_if("pipelines throttled during a copy", is_throttled);
-        self.end_round_soon(at);
+            .add_if("pipelines throttled during a copy", !has_written);
+        has_written.then_some(())
     }
 
     /// A client sends `FLUSHALL`, and does not wait for the reply.

@@ -36,6 +36,7 @@ impl Kind for Cache {
         "scripts undone",
         "values restored from a dump",
         "flushes",
+        "flushes during a migration",
         "imports compared with their source",
         "slow clusters",
         "clusters with slow transfers",

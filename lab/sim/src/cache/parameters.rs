@@ -73,11 +73,13 @@ pub struct Parameters {
     pub dataset: Dataset,
     /// The key that gets most requests. It selects the data type that the seed tests most.
     pub hot_key: u8,
+    /// A larger hash has an index of its fields.
+    pub small_hash_bytes: usize,
     /// Some scripts exceed their memory limit.
     pub aborts_scripts: bool,
     /// Clients load and delete function libraries.
     pub has_functions: bool,
-    /// A client pipelines more than the backlog whenever a copy begins.
+    /// A client writes as fast as it may whenever a copy begins.
     pub has_pipelines: bool,
     /// The nodes evict only keys with a TTL.
     pub is_volatile: bool,
@@ -243,6 +245,7 @@ impl Parameters {
             fsync,
             memory: MEMORY,
             hot_key: rng.u8(..TYPES.len() as u8),
+            small_hash_bytes: draw_size(rng, 4096),
             aborts_scripts: dataset == Dataset::Mixed && rng.u8(..4) == 0,
             has_functions: dataset == Dataset::Mixed && rng.u8(..6) == 0,
             has_pipelines,

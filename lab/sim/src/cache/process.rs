@@ -394,6 +394,14 @@ impl World {
                     .as_ref()
                     .is_some_and(|it| matches!(it.node.role(), Role::Primary { .. }));
                 self.in_progress(if is_import { MIGRATION } else { RESYNC }, nodes);
+                if is_import
+                    && self.kind.parameters.flushes
+                    && self.phase == Phase::Faults
+                    && self.rng.u8(..16) == 0
+                {
+                    self.counters.add("flushes during a migration");
+                    self.after_on(0, from, Event::Flush { at: from });
+                }
                 for change in frames(chunk).flat_map(|frame| frame.changes()) {
                     match change {
                         Ok(Change::Put {

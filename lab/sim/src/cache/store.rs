@@ -137,6 +137,7 @@ impl Store {
                     packed_len: 2 * width,
                 }
             },
+            small_hash_bytes: parameters.small_hash_bytes,
             max_expiry_steps: draw_size(&mut Rng::with_seed(!seed), 1000),
             seed,
             cluster: true,

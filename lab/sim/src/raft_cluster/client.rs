@@ -108,13 +108,19 @@ impl World {
         } else {
             0
         };
+        let ignore_value = self.rng.u8(..16) == 0;
+        let value = if ignore_value {
+            Bytes::new()
+        } else {
+            self.now().to_string().into()
+        };
         PutRequest {
             key,
-            value: self.now().to_string().into(),
+            value,
+            ignore_value,
             lease,
             ignore_lease: lease == 0 && self.rng.u8(..4) == 0,
             prev_kv: true,
-            ..Default::default()
         }
     }
 

@@ -156,7 +156,12 @@ impl Keys {
         } else {
             put.lease
         };
-        self.set(put.key, put.value, lease);
+        let value = if put.ignore_value {
+            prev_kv.clone().ok_or(EtcdError::KeyNotFound)?.value
+        } else {
+            put.value
+        };
+        self.set(put.key, value, lease);
         Ok(PutResponse {
             header: header(self.open_revision()),
             prev_kv,

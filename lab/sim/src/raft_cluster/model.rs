@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_etcd_proto::{Empty, EtcdError, LeaseGrantResponse};
 use quorate_raft_cluster_core::{
-    Change, Command, LeaseTtls, Limits, MVCC_LEVEL, Op, OpResponse, Operation, Output, Proposal,
-    Tick, View, delete_cost,
+    BOUNDED_DELETE_LEVEL, Change, Command, LeaseTtls, Limits, MVCC_LEVEL, Op, OpResponse,
+    Operation, Output, Proposal, Tick, View, delete_cost,
 };
 
 use super::keys::{Keys, event_of};
@@ -120,7 +120,8 @@ impl Model {
         for changes in entry.changes.chunk_by(|a, b| a.revision == b.revision) {
             // The end of a lease includes the first record that exceeds the limit.
             assert!(
-                total_cost(&changes[..changes.len() - 1]) <= self.limits.max_delete_cost,
+                entry.level < BOUNDED_DELETE_LEVEL
+                    || total_cost(&changes[..changes.len() - 1]) <= self.limits.max_delete_cost,
                 "revision {} deletes too much",
                 changes[0].revision
             );

@@ -31,7 +31,13 @@ macro_rules! failure {
 
 pub(super) fn nemesis(parameters: &Parameters, rng: &mut Rng) -> Nemesis<StreamProcessor> {
     let interval = ms(rng.u64(80..300));
-    let duration = draw_run_length(rng, ms(1200));
+    // The remaining member needs time for new bases.
+    let typical = ms(if parameters.shrinks_and_returns {
+        2000
+    } else {
+        1200
+    });
+    let duration = draw_run_length(rng, typical);
     let mix = FaultMix::draw(rng);
     // A long pause makes a run several times as long.
     let has_long_pause = parameters.has_silence && rng.u8(..8) == 0;
@@ -52,7 +58,11 @@ pub(super) fn nemesis(parameters: &Parameters, rng: &mut Rng) -> Nemesis<StreamP
                 !has_failures || draw(true) || draw(true),
                 World::scale_job,
             ),
-            (3, !has_failures || draw(true), World::drain_member),
+            (
+                3,
+                !parameters.shrinks_and_returns && (!has_failures || draw(true)),
+                World::drain_member,
+            ),
             (1, draw(true), World::transfer_leadership),
             (1, draw(true), World::rebalance_job),
             (1, draw(can_grow), World::add_partition),

@@ -33,6 +33,7 @@ impl Kind for StreamProcessor {
         "crashes that lose writes held back",
         "paused owners replaced",
         "members removed",
+        "members that return to their key groups",
         "planned restarts",
         "feature levels raised in a running job",
         "refused edits",
@@ -290,6 +291,13 @@ impl Kind for StreamProcessor {
                 world.kind.calls_delayed_until = [0; NODES];
                 world.heal_brokers();
                 world.heal_volumes();
+                if world.kind.parameters.shrinks_and_returns && world.kind.job.replicas == 1 {
+                    world
+                        .counters
+                        .add("members that return to their key groups");
+                    let replicas = world.kind.parameters.draw_replicas(&mut world.rng);
+                    world.set_replicas(replicas, 0);
+                }
             }
             Phase::Draining => world.close_windows(),
             Phase::Over => {

@@ -109,16 +109,30 @@ impl World {
     }
 
     pub(super) fn scale_job(&mut self, _: usize) {
-        if self.kind.parameters.has_failures || !self.is_restarting() {
+        if self.kind.parameters.shrinks_and_returns {
+            // The members own key groups and have published output before they leave.
+            if self.kind.fewest_replicas > 1
+                && self.kind.metadata.assignment.owners.len() > 1
+                && self.kind.metadata.checkpoint.epoch > 2
+            {
+                self.set_replicas(1, 0);
+            }
+        } else if self.kind.parameters.has_failures || !self.is_restarting() {
             // A draining member can be left without a successor.
             if self.is_restarting() {
                 self.note_failure(0);
             }
-            self.kind.job.generation += 1;
-            self.kind.job.replicas = self.kind.parameters.draw_replicas(&mut self.rng);
-            self.kind.fewest_replicas = self.kind.fewest_replicas.min(self.kind.job.replicas);
-            self.kind.job.standby_copies = self.rng.u32(..3);
+            let replicas = self.kind.parameters.draw_replicas(&mut self.rng);
+            let standby_copies = self.rng.u32(..3);
+            self.set_replicas(replicas, standby_copies);
         }
+    }
+
+    pub(super) fn set_replicas(&mut self, replicas: u32, standby_copies: u32) {
+        self.kind.job.generation += 1;
+        self.kind.job.replicas = replicas;
+        self.kind.job.standby_copies = standby_copies;
+        self.kind.fewest_replicas = self.kind.fewest_replicas.min(replicas);
     }
 
     /// Restarts one member of a healthy cluster, as a rolling upgrade does.

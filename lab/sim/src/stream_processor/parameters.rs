@@ -40,6 +40,9 @@ pub struct Parameters {
     /// Whether a poll can outlast the failure timeout, which is no failure while it makes progress.
     pub has_busy_workers: bool,
     pub slow: Option<Slow>,
+    /// Whether the job is scaled in once, and out again after the faults. The members that return
+    /// then load newer bases over copies whose last writes they still hold back.
+    pub shrinks_and_returns: bool,
     pub is_exactly_once: bool,
     /// Whether the broker is CommitLog instead of the model.
     pub is_on_commit_log: bool,
@@ -88,16 +91,18 @@ impl Parameters {
                 Slow::Links,
                 Slow::Volumes,
                 Slow::Brokers,
-                Slow::Loads,
                 transfers,
                 transfers,
             ])
-            .filter(|_| rng.u8(..8) == 0);
+            .filter(|_| rng.u8(..8) == 0)
+            .or_else(|| (rng.u8(..14) == 0).then_some(Slow::Loads));
+        let shrinks_and_returns = slow.is_none() && rng.u8(..10) == 0;
         let upgrade_at_ms = (rng.u8(..5) == 0).then(|| rng.u64(400..1200));
         let script = Script::draw(rng);
         // A seed with failures has a failure timeout in which no such load ends.
-        let has_failures =
-            slow != Some(Slow::Loads) && rng.u8(..if slow.is_some() { 2 } else { 6 }) > 0;
+        let has_failures = slow != Some(Slow::Loads)
+            && !shrinks_and_returns
+            && rng.u8(..if slow.is_some() { 2 } else { 6 }) > 0;
         let is_exactly_once = rng.u8(..5) > 0;
         let shared_checkpoints = rng.u8(..4) == 0;
         let faulty_volume =
@@ -122,8 +127,9 @@ impl Parameters {
         } else {
             1
         };
-        Self {
+        let mut drawn = Self {
             has_failures,
+            shrinks_and_returns,
             has_silence: has_failures && rng.bool(),
             has_busy_workers: rng.u8(..5) == 0,
             slow,
@@ -169,7 +175,21 @@ impl Parameters {
             write_back: draw_write_back_limits(rng),
             has_small_raft_limits: slow.is_none() && rng.bool(),
             script,
+        };
+        if shrinks_and_returns {
+            (drawn.min_replicas, drawn.max_replicas) = (VOTERS as u32, VOTERS as u32);
+            drawn.min_chain_length = draw_size(rng, 3);
+            // An outbox then has many pages, and a later one often has fewer.
+            drawn.file_bytes = 1024;
+            drawn.write_back = WriteBackLimits {
+                min_bytes: 0,
+                ..WriteBackLimits::default()
+            };
+        } else if slow == Some(Slow::Loads) {
+            // Most scalings then move key groups.
+            drawn.max_replicas = NODES as u32;
         }
+        drawn
     }
 
     pub fn draw_replicas(&self, rng: &mut Rng) -> u32 {

@@ -47,6 +47,8 @@ pub struct Settings {
     pub piece_bytes: usize,
     /// At most the default sizes.
     pub node_sizes: NodeSizes,
+    /// The maximum size of a packed hash that is searched linearly. Members must agree on it.
+    pub small_hash_bytes: usize,
     /// The maximum expiry work per tick, so that requests are not delayed. Not zero.
     pub max_expiry_steps: usize,
     /// Times scripts. The default stands still.
@@ -79,6 +81,7 @@ impl Default for Settings {
             max_collection_bytes: None,
             piece_bytes: 64 << 10,
             node_sizes: NodeSizes::default(),
+            small_hash_bytes: 4096,
             max_expiry_steps: 1000,
             stopwatch: Duration::default,
             on_progress: ProgressHook::default(),

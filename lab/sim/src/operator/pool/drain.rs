@@ -39,7 +39,7 @@ impl Drain {
             let current = i64::from(cluster.api.sets.get(set_of(pod)).map_or(0, replicas));
             self.needed = size;
             self.pending = None;
-            if size < current && cluster.chance(750) {
+            if size < current && (self.is_disturbed || cluster.chance(750)) {
                 cluster.record("slow drain", pod);
                 self.needed = current;
                 self.pending = Some((
@@ -53,6 +53,10 @@ impl Drain {
         members.handle_kind_request(&request.path, &body)
     }
 
+    pub fn is_running(&self) -> bool {
+        self.pending.is_some()
+    }
+
     /// Whether this pod, or the claim of that name, holds data that has not moved yet.
     pub fn holds_data(&self, pod: &str) -> bool {
         ordinal(set_of(pod), pod).is_some_and(|it| i64::from(it) < self.needed)
@@ -60,12 +64,14 @@ impl Drain {
 
     pub fn step(&mut self, members: &mut FakeMembers, cluster: &mut Cluster) {
         let now = cluster.now;
-        if let Some((_, size, _)) = self.pending
+        if let Some((end, size, _)) = &mut self.pending
             && self.is_disturbed
-            && cluster.rng.u8(..8) == 0
+            && cluster.rng.u8(..4) == 0
         {
             self.is_disturbed = false;
-            disturb(cluster, size);
+            // The drain outlasts a pod that is deleted now, so the data is then only on its claim.
+            *end += 8000;
+            disturb(cluster, *size);
         }
         if let Some((_, size, request)) = self.pending.take_if(|(end, ..)| *end <= now) {
             self.needed = size;

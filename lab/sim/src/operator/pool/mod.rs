@@ -484,6 +484,9 @@ impl Members for Pool {
         if cluster.api.pods.keys().any(|it| is_staging_set(set_of(it))) {
             return Some("the staging pod is left".into());
         }
+        if self.drain.is_running() {
+            return Some("a drain is running".into());
+        }
         if self.rebuild.is_some() && self.members.group.leader.is_none() {
             return Some("the group has no leader".into());
         }

@@ -12,9 +12,6 @@ use crate::memory::fields::{Field, fields, fields_from, find, tombstone, write_n
 use crate::memory::{EntryAddr, EntryLayout, Kind};
 use crate::table::Table;
 
-/// The maximum size of a hash that is searched linearly.
-const MAX_SMALL_HASH_BYTES: usize = 4096;
-
 /// The field offsets of one large hash.
 #[derive(Clone, Debug)]
 pub(super) struct FieldIndex {
@@ -114,7 +111,7 @@ impl Keyspace {
         addr: EntryAddr,
         name: &[u8],
     ) -> Option<Field<'_>> {
-        if self.pages.entry(addr).value().len() <= MAX_SMALL_HASH_BYTES {
+        if self.pages.entry(addr).value().len() <= self.small_hash_bytes {
             return find(self.pages.entry(addr).value(), name);
         }
         let index = self.take_field_index(key, addr);
@@ -126,7 +123,7 @@ impl Keyspace {
     /// The size of a hash without its deleted fields.
     pub(super) fn packed_bytes(&mut self, key: &Key<'_>, addr: EntryAddr) -> usize {
         let length = self.pages.entry(addr).value().len();
-        if length <= MAX_SMALL_HASH_BYTES {
+        if length <= self.small_hash_bytes {
             return length;
         }
         let index = self.take_field_index(key, addr);
@@ -137,7 +134,7 @@ impl Keyspace {
 
     /// How many fields a hash has.
     pub(super) fn count_packed_fields(&mut self, key: &Key<'_>, addr: EntryAddr) -> usize {
-        if self.pages.entry(addr).value().len() <= MAX_SMALL_HASH_BYTES {
+        if self.pages.entry(addr).value().len() <= self.small_hash_bytes {
             return fields(self.pages.entry(addr).value()).count();
         }
         let index = self.take_field_index(key, addr);
@@ -155,7 +152,7 @@ impl Keyspace {
         from: u32,
         wanted: usize,
     ) -> (Vec<u32>, Option<u32>) {
-        if self.pages.entry(addr).value().len() <= MAX_SMALL_HASH_BYTES {
+        if self.pages.entry(addr).value().len() <= self.small_hash_bytes {
             return (self.field_offsets(addr), None);
         }
         let index = self.take_field_index(key, addr);
@@ -178,7 +175,7 @@ impl Keyspace {
         (count, may_repeat): (usize, bool),
         random: &mut fastrand::Rng,
     ) -> Vec<u32> {
-        let is_small = self.pages.entry(addr).value().len() <= MAX_SMALL_HASH_BYTES;
+        let is_small = self.pages.entry(addr).value().len() <= self.small_hash_bytes;
         // Drawing distinct fields one by one is only fast while few draws collide.
         if is_small || count > self.count_packed_fields(key, addr) / 4 {
             let mut starts = self.field_offsets(addr);
@@ -236,7 +233,7 @@ impl Keyspace {
             .packed_field(key, addr, name)
             .map(|field| (field.all, field.tail));
         let replaced = found.as_ref().map_or(0, |(all, _)| all.len());
-        if length <= MAX_SMALL_HASH_BYTES {
+        if length <= self.small_hash_bytes {
             self.check_growth(length, length - replaced + bytes.len())?;
             return match found {
                 Some((_, tail)) => Ok((false, self.splice(key, addr, tail, &bytes[head..])?)),
@@ -287,7 +284,7 @@ impl Keyspace {
             self.delete(addr);
             return Ok((true, None));
         }
-        let addr = if length <= MAX_SMALL_HASH_BYTES {
+        let addr = if length <= self.small_hash_bytes {
             self.splice(key, addr, all, b"")?
         } else {
             let mut index = self.take_field_index(key, addr);

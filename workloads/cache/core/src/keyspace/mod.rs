@@ -152,6 +152,7 @@ pub(crate) struct Keyspace {
     is_sharded: bool,
     piece_bytes: usize,
     node_sizes: NodeSizes,
+    small_hash_bytes: usize,
     /// A pause also keeps expired keys and fields from being deleted.
     pub pause: Pause,
     /// The slots that a migration is copying to this primary. Only their source deletes expired keys and fields: a change
@@ -207,6 +208,7 @@ impl Keyspace {
             is_sharded: settings.is_sharded(),
             piece_bytes: settings.piece_bytes,
             node_sizes: settings.node_sizes,
+            small_hash_bytes: settings.small_hash_bytes,
             journal: Journal::new(settings.journal),
             statistics: Statistics::default(),
             progress: Progress::new(settings.on_progress.clone()),
