@@ -443,8 +443,30 @@ spec:
               monitoring:
                 default:
                   scrapeAnnotations: true
-                description: Prometheus scrape settings.
+                description: Prometheus scrape settings and alert labels.
                 properties:
+                  alertLabels:
+                    additionalProperties:
+                      maxLength: 128
+                      type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          the values in alertLabels must be letters, digits, spaces and any of -_.:/@#,
+                          such as payments
+                        rule: self.matches('^[-a-zA-Z0-9_.:/@# ]+$')
+                    description: "Labels for all of the resource's alerts, by which Alertmanager can route them, such as `team: payments`."
+                    maxProperties: 16
+                    type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        the names in alertLabels must begin with a letter and have at most 63 letters,
+                        digits and '_', such as team
+                      rule: self.all(key, key.matches('^[a-zA-Z][a-zA-Z0-9_]{0,62}$'))
+                    - message: "alertLabels must not replace the alerts' own labels: alertname, alertstate, cause, class, kind, name, namespace, objective, peer, pod, pool, priority, protected_service, queue, reason, resource, severity and tenant"
+                      rule: >-
+                        self.all(key, !(key in ['alertname', 'alertstate', 'cause', 'class', 'kind',
+                        'name', 'namespace', 'objective', 'peer', 'pod', 'pool', 'priority',
+                        'protected_service', 'queue', 'reason', 'resource', 'severity', 'tenant']))
                   scrapeAnnotations:
                     default: true
                     description: >-
@@ -1574,9 +1596,7 @@ spec:
                 nullable: true
                 type: string
               appliedSpec:
-                description: |-
-                  The last applied spec, as JSON, if it differs from `stableSpec`. Bindings, backups and certificate renewal follow it while
-                  the spec is invalid.
+                description: "Internal: the last applied spec, as JSON, if it differs from the stable one."
                 nullable: true
                 type: string
               backup:
@@ -1893,9 +1913,7 @@ spec:
                     type: object
                 type: object
               earlierTemplates:
-                description: >-
-                  The digests of the revision before that. A burning error budget never blocks a
-                  return to it.
+                description: "Internal: the digests of the revision before that."
                 items:
                   type: string
                 type: array
@@ -1961,17 +1979,17 @@ spec:
                 - id
                 - incarnation
                 type: object
-              imagesWithoutOverlap:
-                description: |-
-                  The images whose pods do not mount the Secret of `overlap`, because adding it would restart them. See the upgrade
-                  guide.
-                items:
-                  type: string
-                type: array
               insecure:
                 default: false
                 description: Whether any member accepts plaintext on its peer or admin port.
                 type: boolean
+              internal:
+                description: >-
+                  The operator's own records, for rollbacks and for the check of edits. They are
+                  no API, and change between releases.
+                type: object
+                x-kubernetes-map-type: atomic
+                x-kubernetes-preserve-unknown-fields: true
               members:
                 default: []
                 description: The status that each member reports.
@@ -2062,7 +2080,7 @@ spec:
                 - secretName
                 type: object
               previousSpec:
-                description: "The revision before `stableSpec`, as JSON: the spec fields that `quorate rollout undo` restores."
+                description: "Internal: the revision before that, as JSON, which `quorate rollout undo` restores."
                 nullable: true
                 type: string
               ranges:
@@ -2248,13 +2266,11 @@ spec:
                 - image
                 type: object
               stableSpec:
-                description: >-
-                  The spec of the stable revision, as JSON, so that a rollback also reverts the
-                  changes that came with the upgrade.
+                description: "Internal: the spec of the stable revision, as JSON, to which a rollback returns."
                 nullable: true
                 type: string
               stableTemplates:
-                description: Digest of each pool's pod template at the stable revision.
+                description: "Internal: the digest of each pool's pod template at the stable revision."
                 items:
                   type: string
                 type: array

@@ -55,9 +55,29 @@ groups:
       name: demo
       namespace: default
       objective: latency
+  - record: quorate:down:bool
+    expr: |-
+      max(quorate_operator_resource_availability{resource="Cache default/demo",state="Down"})
+      or 0 * max(quorate_operator_resource_availability{resource="Cache default/demo"})
+    labels:
+      kind: Cache
+      name: demo
+      namespace: default
+      resource: Cache default/demo
+  - record: quorate:downtime:ratio5m
+    expr: |-
+      max(avg_over_time(quorate:down:bool{kind="Cache",name="demo",namespace="default"}[5m]))
+      - (sum(quorate:failures:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"} > 0)) or vector(0)) > 0
+    labels:
+      class: command
+      kind: Cache
+      name: demo
+      namespace: default
+      objective: availability
   - record: quorate:failures:ratio5m
-    expr: >-
-      quorate:failures:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"} > 0)
+    expr: |-
+      clamp_max(sum(quorate:failures:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"} > 0)
+      or sum(quorate:downtime:ratio5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"})), 1)
     labels:
       class: command
       kind: Cache
@@ -65,8 +85,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio30m
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[30m]) / (sum_over_time(quorate:requests:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[30m]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[30m]) / (sum_over_time(quorate:requests:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[30m]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[30m]) / count_over_time(quorate:failures:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[30m]))), 1)
     labels:
       class: command
       kind: Cache
@@ -74,8 +95,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio1h
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[1h]) / (sum_over_time(quorate:requests:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[1h]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[1h]) / (sum_over_time(quorate:requests:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[1h]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[1h]) / count_over_time(quorate:failures:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[1h]))), 1)
     labels:
       class: command
       kind: Cache
@@ -83,8 +105,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio6h
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[6h]) / (sum_over_time(quorate:requests:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[6h]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[6h]) / (sum_over_time(quorate:requests:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[6h]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[6h]) / count_over_time(quorate:failures:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[6h]))), 1)
     labels:
       class: command
       kind: Cache
@@ -127,77 +150,16 @@ groups:
       name: demo
       namespace: default
       objective: latency
-  - alert: QuorateRequestsFail
-    expr: |-
-      quorate:failures:ratio1h{class="command",kind="Cache",name="demo",namespace="default",objective="availability"} > 0.0144
-      and quorate:failures:ratio5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"} > 0.0144
-      and on() sum(increase(quorate_cache_unserved_total{namespace="default",pod=~"demo-che-[0-9]+"}[1h])) >= 10
-    labels:
-      class: command
-      kind: Cache
-      name: demo
-      namespace: default
-      objective: availability
-      severity: page
-      window: 1h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsFail.md
-      summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
-  - alert: QuorateRequestsFail
-    expr: |-
-      quorate:failures:ratio6h{class="command",kind="Cache",name="demo",namespace="default",objective="availability"} > 0.006
-      and quorate:failures:ratio30m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"} > 0.006
-      and on() sum(increase(quorate_cache_unserved_total{namespace="default",pod=~"demo-che-[0-9]+"}[6h])) >= 10
-    labels:
-      class: command
-      kind: Cache
-      name: demo
-      namespace: default
-      objective: availability
-      severity: page
-      window: 6h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsFail.md
-      summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 5 days"
-  - alert: QuorateRequestsSlow
-    expr: |-
-      quorate:failures:ratio1h{class="command",kind="Cache",name="demo",namespace="default",objective="latency"} > 0.144
-      and quorate:failures:ratio5m{class="command",kind="Cache",name="demo",namespace="default",objective="latency"} > 0.144
-      and on() sum(increase(quorate_cache_batch_seconds_count{namespace="default",pod=~"demo-che-[0-9]+"}[1h])) - sum(increase(quorate_cache_batch_seconds_bucket{namespace="default",pod=~"demo-che-[0-9]+",le="0.131072"}[1h])) >= 10
-    labels:
-      class: command
-      kind: Cache
-      name: demo
-      namespace: default
-      objective: latency
-      severity: page
-      window: 1h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsSlow.md
-      summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 50 hours"
-  - alert: QuorateRequestsSlow
-    expr: |-
-      quorate:failures:ratio6h{class="command",kind="Cache",name="demo",namespace="default",objective="latency"} > 0.06
-      and quorate:failures:ratio30m{class="command",kind="Cache",name="demo",namespace="default",objective="latency"} > 0.06
-      and on() sum(increase(quorate_cache_batch_seconds_count{namespace="default",pod=~"demo-che-[0-9]+"}[6h])) - sum(increase(quorate_cache_batch_seconds_bucket{namespace="default",pod=~"demo-che-[0-9]+",le="0.131072"}[6h])) >= 10
-    labels:
-      class: command
-      kind: Cache
-      name: demo
-      namespace: default
-      objective: latency
-      severity: page
-      window: 6h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsSlow.md
-      summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 5 days"
   - alert: QuorateUnseen
-    expr: absent(quorate_build_info{namespace="default",pod=~"demo-che-[0-9]+"})
+    expr: |-
+      absent(quorate_build_info{namespace="default",pod=~"demo-che-[0-9]+"})
+      unless on() last_over_time(quorate_operator_resource_availability{resource="Cache default/demo",state=~"Starting|Restarting|Stopped"}[2m])
     for: 5m
     labels:
       kind: Cache
       name: demo
       namespace: default
+      resource: Cache default/demo
       severity: page
     annotations:
       runbook: docs/runbooks/QuorateUnseen.md
@@ -209,6 +171,7 @@ groups:
       kind: Cache
       name: demo
       namespace: default
+      resource: Cache default/demo
       severity: ticket
     annotations:
       runbook: docs/runbooks/QuorateMembersMissing.md
@@ -222,6 +185,7 @@ groups:
       kind: Cache
       name: demo
       namespace: default
+      resource: Cache default/demo
       severity: ticket
     annotations:
       runbook: docs/runbooks/QuorateUpgradeWaits.md
@@ -235,6 +199,7 @@ groups:
       kind: Cache
       name: demo
       namespace: default
+      resource: Cache default/demo
       severity: ticket
     annotations:
       runbook: docs/runbooks/QuorateRequestsRefused.md
@@ -249,32 +214,35 @@ groups:
       kind: Cache
       name: demo
       namespace: default
+      resource: Cache default/demo
       severity: ticket
     annotations:
       runbook: docs/runbooks/QuorateCertificateEnds.md
       summary: "Cache default/demo: the TLS certificate of {{ $labels.pod }} expires soon and has not been renewed"
   - alert: QuorateClientsRefused
-    expr: >-
-      max by (pod)
-      (increase(quorate_cache_refused_connections_total{namespace="default",pod=~"demo-che-[0-9]+"}[5m])) > 0
+    expr: |-
+      max by (pod) (increase(quorate_cache_refused_connections_total{namespace="default",pod=~"demo-che-[0-9]+"}[5m])) > 0
+      unless on() last_over_time(quorate_operator_resource_availability{resource="Cache default/demo",state=~"Starting|Restarting|Stopped"}[2m])
     for: 5m
     labels:
       kind: Cache
       name: demo
       namespace: default
+      resource: Cache default/demo
       severity: page
     annotations:
       runbook: docs/runbooks/QuorateClientsRefused.md
       summary: "Cache default/demo: {{ $labels.pod }} is rejecting connections because it has reached limits.maxClients (10000)"
   - alert: QuorateDiskFull
-    expr: >-
-      min by (pod)
-      (quorate_group_free_bytes{namespace="default",pod=~"demo-che-[0-9]+"}) < 174483046
+    expr: |-
+      min by (pod) (quorate_group_free_bytes{namespace="default",pod=~"demo-che-[0-9]+"}) < 174483046
+      unless on() last_over_time(quorate_operator_resource_availability{resource="Cache default/demo",state=~"Starting|Restarting|Stopped"}[2m])
     for: 1m
     labels:
       kind: Cache
       name: demo
       namespace: default
+      resource: Cache default/demo
       severity: page
     annotations:
       runbook: docs/runbooks/QuorateDiskFull.md
@@ -288,16 +256,124 @@ groups:
       kind: Cache
       name: demo
       namespace: default
+      resource: Cache default/demo
       severity: ticket
     annotations:
       runbook: docs/runbooks/QuorateDiskFills.md
       summary: "Cache default/demo: the volume of {{ $labels.pod }} is predicted to fill up within four days"
+  - alert: QuorateDown
+    expr: |-
+      max by (resource) (quorate_operator_resource_availability{resource="Cache default/demo",state="Down"}
+      or (ALERTS{kind="Cache",name="demo",namespace="default",alertstate="firing",alertname="QuorateDown"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{resource="Cache default/demo"}[10m])
+        unless on(resource) quorate_operator_resource_availability{resource="Cache default/demo"}))
+    for: 30s
+    labels:
+      kind: Cache
+      name: demo
+      namespace: default
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateDown.md
+      summary: "{{ $labels.resource }}: no pod is ready to serve clients{{ range printf \"max by (reason) (quorate_operator_resource_availability{resource='%s',reason!='',state='Down'})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
+  - alert: QuorateDataReset
+    expr: |-
+      max by (resource) (quorate_operator_resource_data_reset{resource="Cache default/demo"}
+      or (ALERTS{kind="Cache",name="demo",namespace="default",alertstate="firing",alertname="QuorateDataReset"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{resource="Cache default/demo"}[10m])
+        unless on(resource) quorate_operator_resource_availability{resource="Cache default/demo"}))
+    for: 30s
+    labels:
+      kind: Cache
+      name: demo
+      namespace: default
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateDataReset.md
+      summary: "{{ $labels.resource }}: stored data was lost. Restore a backup, or accept the loss{{ range printf \"max by (reason) (quorate_operator_resource_data_reset{resource='%s',reason!=''})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
+  - alert: QuorateDegraded
+    expr: |-
+      max by (resource) (quorate_operator_resource_condition{resource="Cache default/demo",type="Degraded",status="True",reason!~"DataReset|RolledBack"}
+      or (ALERTS{kind="Cache",name="demo",namespace="default",alertstate="firing",alertname="QuorateDegraded"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{resource="Cache default/demo"}[10m])
+        unless on(resource) quorate_operator_resource_availability{resource="Cache default/demo"}))
+    for: 15m
+    labels:
+      kind: Cache
+      name: demo
+      namespace: default
+      severity: ticket
+    annotations:
+      runbook: docs/runbooks/QuorateDegraded.md
+      summary: "{{ $labels.resource }}: it has been Degraded for 15 minutes{{ range printf \"max by (reason) (quorate_operator_resource_condition{resource='%s',reason!='',type='Degraded',status='True',reason!~'DataReset|RolledBack'})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
+  - alert: QuorateRolloutAsks
+    expr: |-
+      max by (resource) (quorate_operator_rollout_asks{resource="Cache default/demo"}
+      or (ALERTS{kind="Cache",name="demo",namespace="default",alertstate="firing",alertname="QuorateRolloutAsks"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{resource="Cache default/demo"}[10m])
+        unless on(resource) quorate_operator_resource_availability{resource="Cache default/demo"}))
+    for: 1m
+    labels:
+      kind: Cache
+      name: demo
+      namespace: default
+      severity: ticket
+    annotations:
+      runbook: docs/runbooks/QuorateRolloutAsks.md
+      summary: "{{ $labels.resource }}: a rollout is paused, inconclusive or rolled back, and needs a decision{{ range printf \"max by (reason) (quorate_operator_rollout_asks{resource='%s',reason!=''})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
+  - alert: QuorateRequestsFail
+    expr: |-
+      ((quorate:failures:ratio1h{class="command",kind="Cache",name="demo",namespace="default",objective="availability"} > 0.0144
+      and quorate:failures:ratio5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"} > 0.0144
+      and on() sum(increase(quorate_cache_unserved_total{namespace="default",pod=~"demo-che-[0-9]+"}[1h])) >= 10)
+      or (quorate:failures:ratio6h{class="command",kind="Cache",name="demo",namespace="default",objective="availability"} > 0.006
+      and quorate:failures:ratio30m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"} > 0.006
+      and on() sum(increase(quorate_cache_unserved_total{namespace="default",pod=~"demo-che-[0-9]+"}[6h])) >= 10))
+      unless on() ((max_over_time(ALERTS{kind="Cache",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[6m])
+        or on() (max_over_time(ALERTS{kind="Cache",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[36m])
+          unless on() quorate:failures:ratio5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"} > 0.006))
+        unless on() ALERTS{kind="Cache",name="demo",namespace="default",alertstate="firing",severity="page",objective=""})
+    labels:
+      class: command
+      kind: Cache
+      name: demo
+      namespace: default
+      objective: availability
+      resource: Cache default/demo
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateRequestsFail.md
+      summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 5 days"
+  - alert: QuorateRequestsSlow
+    expr: |-
+      ((quorate:failures:ratio1h{class="command",kind="Cache",name="demo",namespace="default",objective="latency"} > 0.144
+      and quorate:failures:ratio5m{class="command",kind="Cache",name="demo",namespace="default",objective="latency"} > 0.144
+      and on() sum(increase(quorate_cache_batch_seconds_count{namespace="default",pod=~"demo-che-[0-9]+"}[1h])) - sum(increase(quorate_cache_batch_seconds_bucket{namespace="default",pod=~"demo-che-[0-9]+",le="0.131072"}[1h])) >= 10)
+      or (quorate:failures:ratio6h{class="command",kind="Cache",name="demo",namespace="default",objective="latency"} > 0.06
+      and quorate:failures:ratio30m{class="command",kind="Cache",name="demo",namespace="default",objective="latency"} > 0.06
+      and on() sum(increase(quorate_cache_batch_seconds_count{namespace="default",pod=~"demo-che-[0-9]+"}[6h])) - sum(increase(quorate_cache_batch_seconds_bucket{namespace="default",pod=~"demo-che-[0-9]+",le="0.131072"}[6h])) >= 10))
+      unless on() ((max_over_time(ALERTS{kind="Cache",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[6m])
+        or on() (max_over_time(ALERTS{kind="Cache",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[36m])
+          unless on() quorate:failures:ratio5m{class="command",kind="Cache",name="demo",namespace="default",objective="latency"} > 0.06))
+        unless on() ALERTS{kind="Cache",name="demo",namespace="default",alertstate="firing",severity="page",objective=""})
+    labels:
+      class: command
+      kind: Cache
+      name: demo
+      namespace: default
+      objective: latency
+      resource: Cache default/demo
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateRequestsSlow.md
+      summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 5 days"
 - name: Cache default/demo, days
   interval: 4m
   rules:
   - record: quorate:failures:ratio2h
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[2h]) / (sum_over_time(quorate:requests:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[2h]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[2h]) / (sum_over_time(quorate:requests:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[2h]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[2h]) / count_over_time(quorate:failures:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[2h]))), 1)
     labels:
       class: command
       kind: Cache
@@ -305,8 +381,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio1d
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[1d]) / (sum_over_time(quorate:requests:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[1d]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[1d]) / (sum_over_time(quorate:requests:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[1d]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[1d]) / count_over_time(quorate:failures:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[1d]))), 1)
     labels:
       class: command
       kind: Cache
@@ -314,8 +391,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio3d
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[3d]) / (sum_over_time(quorate:requests:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[3d]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[3d]) / (sum_over_time(quorate:requests:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[3d]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[3d]) / count_over_time(quorate:failures:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[3d]))), 1)
     labels:
       class: command
       kind: Cache
@@ -351,73 +429,46 @@ groups:
       objective: latency
   - alert: QuorateRequestsFail
     expr: |-
-      quorate:failures:ratio1d{class="command",kind="Cache",name="demo",namespace="default",objective="availability"} > 0.003
+      (quorate:failures:ratio1d{class="command",kind="Cache",name="demo",namespace="default",objective="availability"} > 0.003
       and quorate:failures:ratio2h{class="command",kind="Cache",name="demo",namespace="default",objective="availability"} > 0.003
-      and on() sum(increase(quorate_cache_unserved_total{namespace="default",pod=~"demo-che-[0-9]+"}[1d])) >= 10
-    labels:
-      class: command
-      kind: Cache
-      name: demo
-      namespace: default
-      objective: availability
-      severity: ticket
-      window: 1d
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsFail.md
-      summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 10 days"
-  - alert: QuorateRequestsFail
-    expr: |-
-      quorate:failures:ratio3d{class="command",kind="Cache",name="demo",namespace="default",objective="availability"} > 0.001
+      and on() sum(increase(quorate_cache_unserved_total{namespace="default",pod=~"demo-che-[0-9]+"}[1d])) >= 10)
+      or (quorate:failures:ratio3d{class="command",kind="Cache",name="demo",namespace="default",objective="availability"} > 0.001
       and quorate:failures:ratio6h{class="command",kind="Cache",name="demo",namespace="default",objective="availability"} > 0.001
-      and on() sum(increase(quorate_cache_unserved_total{namespace="default",pod=~"demo-che-[0-9]+"}[3d])) >= 10
+      and on() sum(increase(quorate_cache_unserved_total{namespace="default",pod=~"demo-che-[0-9]+"}[3d])) >= 10)
     labels:
       class: command
       kind: Cache
       name: demo
       namespace: default
       objective: availability
+      resource: Cache default/demo
       severity: ticket
-      window: 3d
     annotations:
       runbook: docs/runbooks/QuorateRequestsFail.md
       summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - alert: QuorateRequestsSlow
     expr: |-
-      quorate:failures:ratio1d{class="command",kind="Cache",name="demo",namespace="default",objective="latency"} > 0.03
+      (quorate:failures:ratio1d{class="command",kind="Cache",name="demo",namespace="default",objective="latency"} > 0.03
       and quorate:failures:ratio2h{class="command",kind="Cache",name="demo",namespace="default",objective="latency"} > 0.03
-      and on() sum(increase(quorate_cache_batch_seconds_count{namespace="default",pod=~"demo-che-[0-9]+"}[1d])) - sum(increase(quorate_cache_batch_seconds_bucket{namespace="default",pod=~"demo-che-[0-9]+",le="0.131072"}[1d])) >= 10
-    labels:
-      class: command
-      kind: Cache
-      name: demo
-      namespace: default
-      objective: latency
-      severity: ticket
-      window: 1d
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsSlow.md
-      summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 10 days"
-  - alert: QuorateRequestsSlow
-    expr: |-
-      quorate:failures:ratio3d{class="command",kind="Cache",name="demo",namespace="default",objective="latency"} > 0.01
+      and on() sum(increase(quorate_cache_batch_seconds_count{namespace="default",pod=~"demo-che-[0-9]+"}[1d])) - sum(increase(quorate_cache_batch_seconds_bucket{namespace="default",pod=~"demo-che-[0-9]+",le="0.131072"}[1d])) >= 10)
+      or (quorate:failures:ratio3d{class="command",kind="Cache",name="demo",namespace="default",objective="latency"} > 0.01
       and quorate:failures:ratio6h{class="command",kind="Cache",name="demo",namespace="default",objective="latency"} > 0.01
-      and on() sum(increase(quorate_cache_batch_seconds_count{namespace="default",pod=~"demo-che-[0-9]+"}[3d])) - sum(increase(quorate_cache_batch_seconds_bucket{namespace="default",pod=~"demo-che-[0-9]+",le="0.131072"}[3d])) >= 10
+      and on() sum(increase(quorate_cache_batch_seconds_count{namespace="default",pod=~"demo-che-[0-9]+"}[3d])) - sum(increase(quorate_cache_batch_seconds_bucket{namespace="default",pod=~"demo-che-[0-9]+",le="0.131072"}[3d])) >= 10)
     labels:
       class: command
       kind: Cache
       name: demo
       namespace: default
       objective: latency
+      resource: Cache default/demo
       severity: ticket
-      window: 3d
     annotations:
       runbook: docs/runbooks/QuorateRequestsSlow.md
       summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 30 days"
   - record: quorate:budget_left:ratio
-    expr: >-
-      1 -
-      (sum_over_time(quorate:failures:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[30d]) /
-      (sum_over_time(quorate:requests:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[30d]) > 0) or 0 * quorate:requests:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}) / 0.001
+    expr: |-
+      1 - (clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[30d]) / (sum_over_time(quorate:requests:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[30d]) > 0) or 0 * quorate:requests:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[30d]) / count_over_time(quorate:failures:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"}[30d]))), 1)) / 0.001
     labels:
       class: command
       kind: Cache

@@ -55,9 +55,29 @@ groups:
       name: demo
       namespace: default
       objective: latency
+  - record: quorate:down:bool
+    expr: |-
+      max(quorate_operator_resource_availability{resource="CommitLog default/demo",state="Down"})
+      or 0 * max(quorate_operator_resource_availability{resource="CommitLog default/demo"})
+    labels:
+      kind: CommitLog
+      name: demo
+      namespace: default
+      resource: CommitLog default/demo
+  - record: quorate:downtime:ratio5m
+    expr: |-
+      max(avg_over_time(quorate:down:bool{kind="CommitLog",name="demo",namespace="default"}[5m]))
+      - (sum(quorate:failures:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"} > 0)) or vector(0)) > 0
+    labels:
+      class: produce
+      kind: CommitLog
+      name: demo
+      namespace: default
+      objective: availability
   - record: quorate:failures:ratio5m
-    expr: >-
-      quorate:failures:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"} > 0)
+    expr: |-
+      clamp_max(sum(quorate:failures:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"} > 0)
+      or sum(quorate:downtime:ratio5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"})), 1)
     labels:
       class: produce
       kind: CommitLog
@@ -65,8 +85,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio30m
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[30m]) / (sum_over_time(quorate:requests:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[30m]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[30m]) / (sum_over_time(quorate:requests:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[30m]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[30m]) / count_over_time(quorate:failures:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[30m]))), 1)
     labels:
       class: produce
       kind: CommitLog
@@ -74,8 +95,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio1h
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[1h]) / (sum_over_time(quorate:requests:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[1h]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[1h]) / (sum_over_time(quorate:requests:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[1h]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[1h]) / count_over_time(quorate:failures:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[1h]))), 1)
     labels:
       class: produce
       kind: CommitLog
@@ -83,8 +105,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio6h
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[6h]) / (sum_over_time(quorate:requests:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[6h]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[6h]) / (sum_over_time(quorate:requests:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[6h]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[6h]) / count_over_time(quorate:failures:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[6h]))), 1)
     labels:
       class: produce
       kind: CommitLog
@@ -127,77 +150,16 @@ groups:
       name: demo
       namespace: default
       objective: latency
-  - alert: QuorateRequestsFail
-    expr: |-
-      quorate:failures:ratio1h{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"} > 0.0144
-      and quorate:failures:ratio5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"} > 0.0144
-      and on() sum(increase(quorate_commit_log_unserved_total{namespace="default",pod=~"demo-clg-[0-9]+"}[1h])) >= 10
-    labels:
-      class: produce
-      kind: CommitLog
-      name: demo
-      namespace: default
-      objective: availability
-      severity: page
-      window: 1h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsFail.md
-      summary: "CommitLog default/demo: too many produce requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
-  - alert: QuorateRequestsFail
-    expr: |-
-      quorate:failures:ratio6h{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"} > 0.006
-      and quorate:failures:ratio30m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"} > 0.006
-      and on() sum(increase(quorate_commit_log_unserved_total{namespace="default",pod=~"demo-clg-[0-9]+"}[6h])) >= 10
-    labels:
-      class: produce
-      kind: CommitLog
-      name: demo
-      namespace: default
-      objective: availability
-      severity: page
-      window: 6h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsFail.md
-      summary: "CommitLog default/demo: too many produce requests fail. At this rate, the 30-day error budget lasts at most 5 days"
-  - alert: QuorateRequestsSlow
-    expr: |-
-      quorate:failures:ratio1h{class="produce",kind="CommitLog",name="demo",namespace="default",objective="latency"} > 0.144
-      and quorate:failures:ratio5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="latency"} > 0.144
-      and on() sum(increase(quorate_commit_log_produce_seconds_count{namespace="default",pod=~"demo-clg-[0-9]+"}[1h])) - sum(increase(quorate_commit_log_produce_seconds_bucket{namespace="default",pod=~"demo-clg-[0-9]+",le="0.128"}[1h])) >= 10
-    labels:
-      class: produce
-      kind: CommitLog
-      name: demo
-      namespace: default
-      objective: latency
-      severity: page
-      window: 1h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsSlow.md
-      summary: "CommitLog default/demo: too many produce requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 50 hours"
-  - alert: QuorateRequestsSlow
-    expr: |-
-      quorate:failures:ratio6h{class="produce",kind="CommitLog",name="demo",namespace="default",objective="latency"} > 0.06
-      and quorate:failures:ratio30m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="latency"} > 0.06
-      and on() sum(increase(quorate_commit_log_produce_seconds_count{namespace="default",pod=~"demo-clg-[0-9]+"}[6h])) - sum(increase(quorate_commit_log_produce_seconds_bucket{namespace="default",pod=~"demo-clg-[0-9]+",le="0.128"}[6h])) >= 10
-    labels:
-      class: produce
-      kind: CommitLog
-      name: demo
-      namespace: default
-      objective: latency
-      severity: page
-      window: 6h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsSlow.md
-      summary: "CommitLog default/demo: too many produce requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
   - alert: QuorateUnseen
-    expr: absent(quorate_build_info{namespace="default",pod=~"demo-clg-[0-9]+"})
+    expr: |-
+      absent(quorate_build_info{namespace="default",pod=~"demo-clg-[0-9]+"})
+      unless on() last_over_time(quorate_operator_resource_availability{resource="CommitLog default/demo",state=~"Starting|Restarting|Stopped"}[2m])
     for: 5m
     labels:
       kind: CommitLog
       name: demo
       namespace: default
+      resource: CommitLog default/demo
       severity: page
     annotations:
       runbook: docs/runbooks/QuorateUnseen.md
@@ -209,6 +171,7 @@ groups:
       kind: CommitLog
       name: demo
       namespace: default
+      resource: CommitLog default/demo
       severity: ticket
     annotations:
       runbook: docs/runbooks/QuorateMembersMissing.md
@@ -222,6 +185,7 @@ groups:
       kind: CommitLog
       name: demo
       namespace: default
+      resource: CommitLog default/demo
       severity: ticket
     annotations:
       runbook: docs/runbooks/QuorateUpgradeWaits.md
@@ -235,6 +199,7 @@ groups:
       kind: CommitLog
       name: demo
       namespace: default
+      resource: CommitLog default/demo
       severity: ticket
     annotations:
       runbook: docs/runbooks/QuorateRequestsRefused.md
@@ -249,32 +214,35 @@ groups:
       kind: CommitLog
       name: demo
       namespace: default
+      resource: CommitLog default/demo
       severity: ticket
     annotations:
       runbook: docs/runbooks/QuorateCertificateEnds.md
       summary: "CommitLog default/demo: the TLS certificate of {{ $labels.pod }} expires soon and has not been renewed"
   - alert: QuorateDataOffline
-    expr: >-
-      max by (pod)
-      (quorate_commit_log_offline_partitions{namespace="default",pod=~"demo-clg-[0-9]+"}) > 0
+    expr: |-
+      max by (pod) (quorate_commit_log_offline_partitions{namespace="default",pod=~"demo-clg-[0-9]+"}) > 0
+      unless on() last_over_time(quorate_operator_resource_availability{resource="CommitLog default/demo",state=~"Starting|Restarting|Stopped"}[2m])
     for: 5m
     labels:
       kind: CommitLog
       name: demo
       namespace: default
+      resource: CommitLog default/demo
       severity: page
     annotations:
       runbook: docs/runbooks/QuorateDataOffline.md
       summary: "CommitLog default/demo: {{ $labels.pod }} has offline partitions. They are damaged, unwritable or without a leader"
   - alert: QuorateClientsRefused
-    expr: >-
-      max by (pod)
-      (increase(quorate_commit_log_refused_connections_total{namespace="default",pod=~"demo-clg-[0-9]+"}[5m])) > 0
+    expr: |-
+      max by (pod) (increase(quorate_commit_log_refused_connections_total{namespace="default",pod=~"demo-clg-[0-9]+"}[5m])) > 0
+      unless on() last_over_time(quorate_operator_resource_availability{resource="CommitLog default/demo",state=~"Starting|Restarting|Stopped"}[2m])
     for: 5m
     labels:
       kind: CommitLog
       name: demo
       namespace: default
+      resource: CommitLog default/demo
       severity: page
     annotations:
       runbook: docs/runbooks/QuorateClientsRefused.md
@@ -288,19 +256,21 @@ groups:
       kind: CommitLog
       name: demo
       namespace: default
+      resource: CommitLog default/demo
       severity: ticket
     annotations:
       runbook: docs/runbooks/QuoratePartitionsUnread.md
       summary: "CommitLog default/demo: {{ $labels.pod }} coordinates a consumer group with subscribed partitions that no consumer is assigned to"
   - alert: QuorateDiskFull
-    expr: >-
-      min by (pod)
-      (quorate_commit_log_free_bytes{namespace="default",pod=~"demo-clg-[0-9]+"}) < 671088640
+    expr: |-
+      min by (pod) (quorate_commit_log_free_bytes{namespace="default",pod=~"demo-clg-[0-9]+"}) < 671088640
+      unless on() last_over_time(quorate_operator_resource_availability{resource="CommitLog default/demo",state=~"Starting|Restarting|Stopped"}[2m])
     for: 1m
     labels:
       kind: CommitLog
       name: demo
       namespace: default
+      resource: CommitLog default/demo
       severity: page
     annotations:
       runbook: docs/runbooks/QuorateDiskFull.md
@@ -314,16 +284,124 @@ groups:
       kind: CommitLog
       name: demo
       namespace: default
+      resource: CommitLog default/demo
       severity: ticket
     annotations:
       runbook: docs/runbooks/QuorateDiskFills.md
       summary: "CommitLog default/demo: the volume of {{ $labels.pod }} is predicted to fill up within four days"
+  - alert: QuorateDown
+    expr: |-
+      max by (resource) (quorate_operator_resource_availability{resource="CommitLog default/demo",state="Down"}
+      or (ALERTS{kind="CommitLog",name="demo",namespace="default",alertstate="firing",alertname="QuorateDown"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{resource="CommitLog default/demo"}[10m])
+        unless on(resource) quorate_operator_resource_availability{resource="CommitLog default/demo"}))
+    for: 30s
+    labels:
+      kind: CommitLog
+      name: demo
+      namespace: default
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateDown.md
+      summary: "{{ $labels.resource }}: no pod is ready to serve clients{{ range printf \"max by (reason) (quorate_operator_resource_availability{resource='%s',reason!='',state='Down'})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
+  - alert: QuorateDataReset
+    expr: |-
+      max by (resource) (quorate_operator_resource_data_reset{resource="CommitLog default/demo"}
+      or (ALERTS{kind="CommitLog",name="demo",namespace="default",alertstate="firing",alertname="QuorateDataReset"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{resource="CommitLog default/demo"}[10m])
+        unless on(resource) quorate_operator_resource_availability{resource="CommitLog default/demo"}))
+    for: 30s
+    labels:
+      kind: CommitLog
+      name: demo
+      namespace: default
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateDataReset.md
+      summary: "{{ $labels.resource }}: stored data was lost. Restore a backup, or accept the loss{{ range printf \"max by (reason) (quorate_operator_resource_data_reset{resource='%s',reason!=''})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
+  - alert: QuorateDegraded
+    expr: |-
+      max by (resource) (quorate_operator_resource_condition{resource="CommitLog default/demo",type="Degraded",status="True",reason!~"DataReset|RolledBack"}
+      or (ALERTS{kind="CommitLog",name="demo",namespace="default",alertstate="firing",alertname="QuorateDegraded"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{resource="CommitLog default/demo"}[10m])
+        unless on(resource) quorate_operator_resource_availability{resource="CommitLog default/demo"}))
+    for: 15m
+    labels:
+      kind: CommitLog
+      name: demo
+      namespace: default
+      severity: ticket
+    annotations:
+      runbook: docs/runbooks/QuorateDegraded.md
+      summary: "{{ $labels.resource }}: it has been Degraded for 15 minutes{{ range printf \"max by (reason) (quorate_operator_resource_condition{resource='%s',reason!='',type='Degraded',status='True',reason!~'DataReset|RolledBack'})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
+  - alert: QuorateRolloutAsks
+    expr: |-
+      max by (resource) (quorate_operator_rollout_asks{resource="CommitLog default/demo"}
+      or (ALERTS{kind="CommitLog",name="demo",namespace="default",alertstate="firing",alertname="QuorateRolloutAsks"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{resource="CommitLog default/demo"}[10m])
+        unless on(resource) quorate_operator_resource_availability{resource="CommitLog default/demo"}))
+    for: 1m
+    labels:
+      kind: CommitLog
+      name: demo
+      namespace: default
+      severity: ticket
+    annotations:
+      runbook: docs/runbooks/QuorateRolloutAsks.md
+      summary: "{{ $labels.resource }}: a rollout is paused, inconclusive or rolled back, and needs a decision{{ range printf \"max by (reason) (quorate_operator_rollout_asks{resource='%s',reason!=''})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
+  - alert: QuorateRequestsFail
+    expr: |-
+      ((quorate:failures:ratio1h{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"} > 0.0144
+      and quorate:failures:ratio5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"} > 0.0144
+      and on() sum(increase(quorate_commit_log_unserved_total{namespace="default",pod=~"demo-clg-[0-9]+"}[1h])) >= 10)
+      or (quorate:failures:ratio6h{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"} > 0.006
+      and quorate:failures:ratio30m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"} > 0.006
+      and on() sum(increase(quorate_commit_log_unserved_total{namespace="default",pod=~"demo-clg-[0-9]+"}[6h])) >= 10))
+      unless on() ((max_over_time(ALERTS{kind="CommitLog",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[6m])
+        or on() (max_over_time(ALERTS{kind="CommitLog",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[36m])
+          unless on() quorate:failures:ratio5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"} > 0.006))
+        unless on() ALERTS{kind="CommitLog",name="demo",namespace="default",alertstate="firing",severity="page",objective=""})
+    labels:
+      class: produce
+      kind: CommitLog
+      name: demo
+      namespace: default
+      objective: availability
+      resource: CommitLog default/demo
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateRequestsFail.md
+      summary: "CommitLog default/demo: too many produce requests fail. At this rate, the 30-day error budget lasts at most 5 days"
+  - alert: QuorateRequestsSlow
+    expr: |-
+      ((quorate:failures:ratio1h{class="produce",kind="CommitLog",name="demo",namespace="default",objective="latency"} > 0.144
+      and quorate:failures:ratio5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="latency"} > 0.144
+      and on() sum(increase(quorate_commit_log_produce_seconds_count{namespace="default",pod=~"demo-clg-[0-9]+"}[1h])) - sum(increase(quorate_commit_log_produce_seconds_bucket{namespace="default",pod=~"demo-clg-[0-9]+",le="0.128"}[1h])) >= 10)
+      or (quorate:failures:ratio6h{class="produce",kind="CommitLog",name="demo",namespace="default",objective="latency"} > 0.06
+      and quorate:failures:ratio30m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="latency"} > 0.06
+      and on() sum(increase(quorate_commit_log_produce_seconds_count{namespace="default",pod=~"demo-clg-[0-9]+"}[6h])) - sum(increase(quorate_commit_log_produce_seconds_bucket{namespace="default",pod=~"demo-clg-[0-9]+",le="0.128"}[6h])) >= 10))
+      unless on() ((max_over_time(ALERTS{kind="CommitLog",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[6m])
+        or on() (max_over_time(ALERTS{kind="CommitLog",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[36m])
+          unless on() quorate:failures:ratio5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="latency"} > 0.06))
+        unless on() ALERTS{kind="CommitLog",name="demo",namespace="default",alertstate="firing",severity="page",objective=""})
+    labels:
+      class: produce
+      kind: CommitLog
+      name: demo
+      namespace: default
+      objective: latency
+      resource: CommitLog default/demo
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateRequestsSlow.md
+      summary: "CommitLog default/demo: too many produce requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
 - name: CommitLog default/demo, days
   interval: 4m
   rules:
   - record: quorate:failures:ratio2h
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[2h]) / (sum_over_time(quorate:requests:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[2h]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[2h]) / (sum_over_time(quorate:requests:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[2h]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[2h]) / count_over_time(quorate:failures:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[2h]))), 1)
     labels:
       class: produce
       kind: CommitLog
@@ -331,8 +409,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio1d
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[1d]) / (sum_over_time(quorate:requests:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[1d]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[1d]) / (sum_over_time(quorate:requests:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[1d]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[1d]) / count_over_time(quorate:failures:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[1d]))), 1)
     labels:
       class: produce
       kind: CommitLog
@@ -340,8 +419,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio3d
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[3d]) / (sum_over_time(quorate:requests:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[3d]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[3d]) / (sum_over_time(quorate:requests:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[3d]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[3d]) / count_over_time(quorate:failures:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[3d]))), 1)
     labels:
       class: produce
       kind: CommitLog
@@ -377,73 +457,46 @@ groups:
       objective: latency
   - alert: QuorateRequestsFail
     expr: |-
-      quorate:failures:ratio1d{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"} > 0.003
+      (quorate:failures:ratio1d{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"} > 0.003
       and quorate:failures:ratio2h{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"} > 0.003
-      and on() sum(increase(quorate_commit_log_unserved_total{namespace="default",pod=~"demo-clg-[0-9]+"}[1d])) >= 10
-    labels:
-      class: produce
-      kind: CommitLog
-      name: demo
-      namespace: default
-      objective: availability
-      severity: ticket
-      window: 1d
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsFail.md
-      summary: "CommitLog default/demo: too many produce requests fail. At this rate, the 30-day error budget lasts at most 10 days"
-  - alert: QuorateRequestsFail
-    expr: |-
-      quorate:failures:ratio3d{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"} > 0.001
+      and on() sum(increase(quorate_commit_log_unserved_total{namespace="default",pod=~"demo-clg-[0-9]+"}[1d])) >= 10)
+      or (quorate:failures:ratio3d{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"} > 0.001
       and quorate:failures:ratio6h{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"} > 0.001
-      and on() sum(increase(quorate_commit_log_unserved_total{namespace="default",pod=~"demo-clg-[0-9]+"}[3d])) >= 10
+      and on() sum(increase(quorate_commit_log_unserved_total{namespace="default",pod=~"demo-clg-[0-9]+"}[3d])) >= 10)
     labels:
       class: produce
       kind: CommitLog
       name: demo
       namespace: default
       objective: availability
+      resource: CommitLog default/demo
       severity: ticket
-      window: 3d
     annotations:
       runbook: docs/runbooks/QuorateRequestsFail.md
       summary: "CommitLog default/demo: too many produce requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - alert: QuorateRequestsSlow
     expr: |-
-      quorate:failures:ratio1d{class="produce",kind="CommitLog",name="demo",namespace="default",objective="latency"} > 0.03
+      (quorate:failures:ratio1d{class="produce",kind="CommitLog",name="demo",namespace="default",objective="latency"} > 0.03
       and quorate:failures:ratio2h{class="produce",kind="CommitLog",name="demo",namespace="default",objective="latency"} > 0.03
-      and on() sum(increase(quorate_commit_log_produce_seconds_count{namespace="default",pod=~"demo-clg-[0-9]+"}[1d])) - sum(increase(quorate_commit_log_produce_seconds_bucket{namespace="default",pod=~"demo-clg-[0-9]+",le="0.128"}[1d])) >= 10
-    labels:
-      class: produce
-      kind: CommitLog
-      name: demo
-      namespace: default
-      objective: latency
-      severity: ticket
-      window: 1d
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsSlow.md
-      summary: "CommitLog default/demo: too many produce requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
-  - alert: QuorateRequestsSlow
-    expr: |-
-      quorate:failures:ratio3d{class="produce",kind="CommitLog",name="demo",namespace="default",objective="latency"} > 0.01
+      and on() sum(increase(quorate_commit_log_produce_seconds_count{namespace="default",pod=~"demo-clg-[0-9]+"}[1d])) - sum(increase(quorate_commit_log_produce_seconds_bucket{namespace="default",pod=~"demo-clg-[0-9]+",le="0.128"}[1d])) >= 10)
+      or (quorate:failures:ratio3d{class="produce",kind="CommitLog",name="demo",namespace="default",objective="latency"} > 0.01
       and quorate:failures:ratio6h{class="produce",kind="CommitLog",name="demo",namespace="default",objective="latency"} > 0.01
-      and on() sum(increase(quorate_commit_log_produce_seconds_count{namespace="default",pod=~"demo-clg-[0-9]+"}[3d])) - sum(increase(quorate_commit_log_produce_seconds_bucket{namespace="default",pod=~"demo-clg-[0-9]+",le="0.128"}[3d])) >= 10
+      and on() sum(increase(quorate_commit_log_produce_seconds_count{namespace="default",pod=~"demo-clg-[0-9]+"}[3d])) - sum(increase(quorate_commit_log_produce_seconds_bucket{namespace="default",pod=~"demo-clg-[0-9]+",le="0.128"}[3d])) >= 10)
     labels:
       class: produce
       kind: CommitLog
       name: demo
       namespace: default
       objective: latency
+      resource: CommitLog default/demo
       severity: ticket
-      window: 3d
     annotations:
       runbook: docs/runbooks/QuorateRequestsSlow.md
       summary: "CommitLog default/demo: too many produce requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - record: quorate:budget_left:ratio
-    expr: >-
-      1 -
-      (sum_over_time(quorate:failures:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[30d]) /
-      (sum_over_time(quorate:requests:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[30d]) > 0) or 0 * quorate:requests:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}) / 0.001
+    expr: |-
+      1 - (clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[30d]) / (sum_over_time(quorate:requests:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[30d]) > 0) or 0 * quorate:requests:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[30d]) / count_over_time(quorate:failures:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"}[30d]))), 1)) / 0.001
     labels:
       class: produce
       kind: CommitLog

@@ -133,9 +133,39 @@ groups:
       name: demo
       namespace: default
       objective: compliance
+  - record: quorate:down:bool
+    expr: |-
+      max(quorate_operator_resource_availability{resource="GeoStore default/demo",state="Down"})
+      or 0 * max(quorate_operator_resource_availability{resource="GeoStore default/demo"})
+    labels:
+      kind: GeoStore
+      name: demo
+      namespace: default
+      resource: GeoStore default/demo
+  - record: quorate:downtime:ratio5m
+    expr: |-
+      max(avg_over_time(quorate:down:bool{kind="GeoStore",name="demo",namespace="default"}[5m]))
+      - (sum(quorate:failures:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0)) or vector(0)) > 0
+    labels:
+      class: read
+      kind: GeoStore
+      name: demo
+      namespace: default
+      objective: availability
+  - record: quorate:downtime:ratio5m
+    expr: |-
+      max(avg_over_time(quorate:down:bool{kind="GeoStore",name="demo",namespace="default"}[5m]))
+      - (sum(quorate:failures:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0)) or vector(0)) > 0
+    labels:
+      class: write
+      kind: GeoStore
+      name: demo
+      namespace: default
+      objective: availability
   - record: quorate:failures:ratio5m
-    expr: >-
-      quorate:failures:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0)
+    expr: |-
+      clamp_max(sum(quorate:failures:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0)
+      or sum(quorate:downtime:ratio5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"})), 1)
     labels:
       class: read
       kind: GeoStore
@@ -143,8 +173,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio30m
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[30m]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[30m]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[30m]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[30m]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[30m]) / count_over_time(quorate:failures:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[30m]))), 1)
     labels:
       class: read
       kind: GeoStore
@@ -152,8 +183,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio1h
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[1h]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[1h]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[1h]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[1h]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[1h]) / count_over_time(quorate:failures:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[1h]))), 1)
     labels:
       class: read
       kind: GeoStore
@@ -161,8 +193,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio6h
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[6h]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[6h]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[6h]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[6h]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[6h]) / count_over_time(quorate:failures:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[6h]))), 1)
     labels:
       class: read
       kind: GeoStore
@@ -206,8 +239,9 @@ groups:
       namespace: default
       objective: latency
   - record: quorate:failures:ratio5m
-    expr: >-
-      quorate:failures:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0)
+    expr: |-
+      clamp_max(sum(quorate:failures:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0)
+      or sum(quorate:downtime:ratio5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"})), 1)
     labels:
       class: write
       kind: GeoStore
@@ -215,8 +249,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio30m
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[30m]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[30m]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[30m]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[30m]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[30m]) / count_over_time(quorate:failures:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[30m]))), 1)
     labels:
       class: write
       kind: GeoStore
@@ -224,8 +259,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio1h
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[1h]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[1h]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[1h]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[1h]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[1h]) / count_over_time(quorate:failures:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[1h]))), 1)
     labels:
       class: write
       kind: GeoStore
@@ -233,8 +269,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio6h
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[6h]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[6h]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[6h]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[6h]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[6h]) / count_over_time(quorate:failures:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[6h]))), 1)
     labels:
       class: write
       kind: GeoStore
@@ -313,174 +350,16 @@ groups:
       name: demo
       namespace: default
       objective: compliance
-  - alert: QuorateRequestsFail
-    expr: |-
-      quorate:failures:ratio1h{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0.0144
-      and quorate:failures:ratio5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0.0144
-      and on() sum(increase(quorate_geo_store_request_failures_total{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="read"}[1h])) >= 10
-    labels:
-      class: read
-      kind: GeoStore
-      name: demo
-      namespace: default
-      objective: availability
-      severity: page
-      window: 1h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsFail.md
-      summary: "GeoStore default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
-  - alert: QuorateRequestsFail
-    expr: |-
-      quorate:failures:ratio6h{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0.006
-      and quorate:failures:ratio30m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0.006
-      and on() sum(increase(quorate_geo_store_request_failures_total{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="read"}[6h])) >= 10
-    labels:
-      class: read
-      kind: GeoStore
-      name: demo
-      namespace: default
-      objective: availability
-      severity: page
-      window: 6h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsFail.md
-      summary: "GeoStore default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 5 days"
-  - alert: QuorateRequestsSlow
-    expr: |-
-      quorate:failures:ratio1h{class="read",kind="GeoStore",name="demo",namespace="default",objective="latency"} > 0.144
-      and quorate:failures:ratio5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="latency"} > 0.144
-      and on() sum(increase(quorate_geo_store_request_duration_seconds_count{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="read"}[1h])) - sum(increase(quorate_geo_store_request_duration_seconds_bucket{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="read",le="0.128"}[1h])) >= 10
-    labels:
-      class: read
-      kind: GeoStore
-      name: demo
-      namespace: default
-      objective: latency
-      severity: page
-      window: 1h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsSlow.md
-      summary: "GeoStore default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 50 hours"
-  - alert: QuorateRequestsSlow
-    expr: |-
-      quorate:failures:ratio6h{class="read",kind="GeoStore",name="demo",namespace="default",objective="latency"} > 0.06
-      and quorate:failures:ratio30m{class="read",kind="GeoStore",name="demo",namespace="default",objective="latency"} > 0.06
-      and on() sum(increase(quorate_geo_store_request_duration_seconds_count{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="read"}[6h])) - sum(increase(quorate_geo_store_request_duration_seconds_bucket{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="read",le="0.128"}[6h])) >= 10
-    labels:
-      class: read
-      kind: GeoStore
-      name: demo
-      namespace: default
-      objective: latency
-      severity: page
-      window: 6h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsSlow.md
-      summary: "GeoStore default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
-  - alert: QuorateRequestsFail
-    expr: |-
-      quorate:failures:ratio1h{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0.0144
-      and quorate:failures:ratio5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0.0144
-      and on() sum(increase(quorate_geo_store_request_failures_total{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="write"}[1h])) >= 10
-    labels:
-      class: write
-      kind: GeoStore
-      name: demo
-      namespace: default
-      objective: availability
-      severity: page
-      window: 1h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsFail.md
-      summary: "GeoStore default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
-  - alert: QuorateRequestsFail
-    expr: |-
-      quorate:failures:ratio6h{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0.006
-      and quorate:failures:ratio30m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0.006
-      and on() sum(increase(quorate_geo_store_request_failures_total{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="write"}[6h])) >= 10
-    labels:
-      class: write
-      kind: GeoStore
-      name: demo
-      namespace: default
-      objective: availability
-      severity: page
-      window: 6h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsFail.md
-      summary: "GeoStore default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 5 days"
-  - alert: QuorateRequestsSlow
-    expr: |-
-      quorate:failures:ratio1h{class="write",kind="GeoStore",name="demo",namespace="default",objective="latency"} > 0.144
-      and quorate:failures:ratio5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="latency"} > 0.144
-      and on() sum(increase(quorate_geo_store_request_duration_seconds_count{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="write"}[1h])) - sum(increase(quorate_geo_store_request_duration_seconds_bucket{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="write",le="0.128"}[1h])) >= 10
-    labels:
-      class: write
-      kind: GeoStore
-      name: demo
-      namespace: default
-      objective: latency
-      severity: page
-      window: 1h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsSlow.md
-      summary: "GeoStore default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 50 hours"
-  - alert: QuorateRequestsSlow
-    expr: |-
-      quorate:failures:ratio6h{class="write",kind="GeoStore",name="demo",namespace="default",objective="latency"} > 0.06
-      and quorate:failures:ratio30m{class="write",kind="GeoStore",name="demo",namespace="default",objective="latency"} > 0.06
-      and on() sum(increase(quorate_geo_store_request_duration_seconds_count{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="write"}[6h])) - sum(increase(quorate_geo_store_request_duration_seconds_bucket{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="write",le="0.128"}[6h])) >= 10
-    labels:
-      class: write
-      kind: GeoStore
-      name: demo
-      namespace: default
-      objective: latency
-      severity: page
-      window: 6h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsSlow.md
-      summary: "GeoStore default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
-  - alert: QuorateRegionsDiverge
-    expr: |-
-      quorate:failures:ratio1h{class="divergence",kind="GeoStore",name="demo",namespace="default",objective="compliance"} > 0.144
-      and quorate:failures:ratio5m{class="divergence",kind="GeoStore",name="demo",namespace="default",objective="compliance"} > 0.144
-      and on() sum(increase(quorate_geo_store_divergence_violations_total{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+"}[1h])) >= 10
-    labels:
-      class: divergence
-      kind: GeoStore
-      name: demo
-      namespace: default
-      objective: compliance
-      severity: page
-      window: 1h
-    annotations:
-      runbook: docs/runbooks/QuorateRegionsDiverge.md
-      summary: "GeoStore default/demo: regions are too often further apart than spec.divergenceObjectiveMs. At this rate, the 30-day error budget lasts at most 50 hours"
-  - alert: QuorateRegionsDiverge
-    expr: |-
-      quorate:failures:ratio6h{class="divergence",kind="GeoStore",name="demo",namespace="default",objective="compliance"} > 0.06
-      and quorate:failures:ratio30m{class="divergence",kind="GeoStore",name="demo",namespace="default",objective="compliance"} > 0.06
-      and on() sum(increase(quorate_geo_store_divergence_violations_total{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+"}[6h])) >= 10
-    labels:
-      class: divergence
-      kind: GeoStore
-      name: demo
-      namespace: default
-      objective: compliance
-      severity: page
-      window: 6h
-    annotations:
-      runbook: docs/runbooks/QuorateRegionsDiverge.md
-      summary: "GeoStore default/demo: regions are too often further apart than spec.divergenceObjectiveMs. At this rate, the 30-day error budget lasts at most 5 days"
   - alert: QuorateUnseen
-    expr: >-
+    expr: |-
       absent(quorate_build_info{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+"})
+      unless on() last_over_time(quorate_operator_resource_availability{resource="GeoStore default/demo",state=~"Starting|Restarting|Stopped"}[2m])
     for: 5m
     labels:
       kind: GeoStore
       name: demo
       namespace: default
+      resource: GeoStore default/demo
       severity: page
     annotations:
       runbook: docs/runbooks/QuorateUnseen.md
@@ -493,6 +372,7 @@ groups:
       kind: GeoStore
       name: demo
       namespace: default
+      resource: GeoStore default/demo
       severity: ticket
     annotations:
       runbook: docs/runbooks/QuorateMembersMissing.md
@@ -506,6 +386,7 @@ groups:
       kind: GeoStore
       name: demo
       namespace: default
+      resource: GeoStore default/demo
       severity: ticket
     annotations:
       runbook: docs/runbooks/QuorateUpgradeWaits.md
@@ -519,6 +400,7 @@ groups:
       kind: GeoStore
       name: demo
       namespace: default
+      resource: GeoStore default/demo
       severity: ticket
     annotations:
       runbook: docs/runbooks/QuorateRequestsRefused.md
@@ -533,19 +415,21 @@ groups:
       kind: GeoStore
       name: demo
       namespace: default
+      resource: GeoStore default/demo
       severity: ticket
     annotations:
       runbook: docs/runbooks/QuorateCertificateEnds.md
       summary: "GeoStore default/demo: the TLS certificate of {{ $labels.pod }} expires soon and has not been renewed"
   - alert: QuorateClientsRefused
-    expr: >-
-      max by (pod)
-      (quorate_refusing{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",cause="connection-limit"}) > 0
+    expr: |-
+      max by (pod) (quorate_refusing{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",cause="connection-limit"}) > 0
+      unless on() last_over_time(quorate_operator_resource_availability{resource="GeoStore default/demo",state=~"Starting|Restarting|Stopped"}[2m])
     for: 5m
     labels:
       kind: GeoStore
       name: demo
       namespace: default
+      resource: GeoStore default/demo
       severity: page
     annotations:
       runbook: docs/runbooks/QuorateClientsRefused.md
@@ -559,19 +443,21 @@ groups:
       kind: GeoStore
       name: demo
       namespace: default
+      resource: GeoStore default/demo
       severity: ticket
     annotations:
       runbook: docs/runbooks/QuoratePruningStalled.md
       summary: "GeoStore default/demo: {{ $labels.pod }} cannot prune tombstones, because some member has confirmed no update for 15 minutes"
   - alert: QuorateDiskFull
-    expr: >-
-      min by (pod)
-      (quorate_geo_store_free_bytes{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+"}) < 603979776
+    expr: |-
+      min by (pod) (quorate_geo_store_free_bytes{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+"}) < 603979776
+      unless on() last_over_time(quorate_operator_resource_availability{resource="GeoStore default/demo",state=~"Starting|Restarting|Stopped"}[2m])
     for: 1m
     labels:
       kind: GeoStore
       name: demo
       namespace: default
+      resource: GeoStore default/demo
       severity: page
     annotations:
       runbook: docs/runbooks/QuorateDiskFull.md
@@ -585,16 +471,193 @@ groups:
       kind: GeoStore
       name: demo
       namespace: default
+      resource: GeoStore default/demo
       severity: ticket
     annotations:
       runbook: docs/runbooks/QuorateDiskFills.md
       summary: "GeoStore default/demo: the volume of {{ $labels.pod }} is predicted to fill up within four days"
+  - alert: QuorateDown
+    expr: |-
+      max by (resource) (quorate_operator_resource_availability{resource="GeoStore default/demo",state="Down"}
+      or (ALERTS{kind="GeoStore",name="demo",namespace="default",alertstate="firing",alertname="QuorateDown"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{resource="GeoStore default/demo"}[10m])
+        unless on(resource) quorate_operator_resource_availability{resource="GeoStore default/demo"}))
+    for: 30s
+    labels:
+      kind: GeoStore
+      name: demo
+      namespace: default
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateDown.md
+      summary: "{{ $labels.resource }}: no pod is ready to serve clients{{ range printf \"max by (reason) (quorate_operator_resource_availability{resource='%s',reason!='',state='Down'})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
+  - alert: QuorateDataReset
+    expr: |-
+      max by (resource) (quorate_operator_resource_data_reset{resource="GeoStore default/demo"}
+      or (ALERTS{kind="GeoStore",name="demo",namespace="default",alertstate="firing",alertname="QuorateDataReset"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{resource="GeoStore default/demo"}[10m])
+        unless on(resource) quorate_operator_resource_availability{resource="GeoStore default/demo"}))
+    for: 30s
+    labels:
+      kind: GeoStore
+      name: demo
+      namespace: default
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateDataReset.md
+      summary: "{{ $labels.resource }}: stored data was lost. Restore a backup, or accept the loss{{ range printf \"max by (reason) (quorate_operator_resource_data_reset{resource='%s',reason!=''})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
+  - alert: QuorateDegraded
+    expr: |-
+      max by (resource) (quorate_operator_resource_condition{resource="GeoStore default/demo",type="Degraded",status="True",reason!~"DataReset|RolledBack"}
+      or (ALERTS{kind="GeoStore",name="demo",namespace="default",alertstate="firing",alertname="QuorateDegraded"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{resource="GeoStore default/demo"}[10m])
+        unless on(resource) quorate_operator_resource_availability{resource="GeoStore default/demo"}))
+    for: 15m
+    labels:
+      kind: GeoStore
+      name: demo
+      namespace: default
+      severity: ticket
+    annotations:
+      runbook: docs/runbooks/QuorateDegraded.md
+      summary: "{{ $labels.resource }}: it has been Degraded for 15 minutes{{ range printf \"max by (reason) (quorate_operator_resource_condition{resource='%s',reason!='',type='Degraded',status='True',reason!~'DataReset|RolledBack'})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
+  - alert: QuorateRolloutAsks
+    expr: |-
+      max by (resource) (quorate_operator_rollout_asks{resource="GeoStore default/demo"}
+      or (ALERTS{kind="GeoStore",name="demo",namespace="default",alertstate="firing",alertname="QuorateRolloutAsks"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{resource="GeoStore default/demo"}[10m])
+        unless on(resource) quorate_operator_resource_availability{resource="GeoStore default/demo"}))
+    for: 1m
+    labels:
+      kind: GeoStore
+      name: demo
+      namespace: default
+      severity: ticket
+    annotations:
+      runbook: docs/runbooks/QuorateRolloutAsks.md
+      summary: "{{ $labels.resource }}: a rollout is paused, inconclusive or rolled back, and needs a decision{{ range printf \"max by (reason) (quorate_operator_rollout_asks{resource='%s',reason!=''})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
+  - alert: QuorateRequestsFail
+    expr: |-
+      ((quorate:failures:ratio1h{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0.0144
+      and quorate:failures:ratio5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0.0144
+      and on() sum(increase(quorate_geo_store_request_failures_total{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="read"}[1h])) >= 10)
+      or (quorate:failures:ratio6h{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0.006
+      and quorate:failures:ratio30m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0.006
+      and on() sum(increase(quorate_geo_store_request_failures_total{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="read"}[6h])) >= 10))
+      unless on() ((max_over_time(ALERTS{kind="GeoStore",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[6m])
+        or on() (max_over_time(ALERTS{kind="GeoStore",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[36m])
+          unless on() quorate:failures:ratio5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0.006))
+        unless on() ALERTS{kind="GeoStore",name="demo",namespace="default",alertstate="firing",severity="page",objective=""})
+    labels:
+      class: read
+      kind: GeoStore
+      name: demo
+      namespace: default
+      objective: availability
+      resource: GeoStore default/demo
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateRequestsFail.md
+      summary: "GeoStore default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 5 days"
+  - alert: QuorateRequestsSlow
+    expr: |-
+      ((quorate:failures:ratio1h{class="read",kind="GeoStore",name="demo",namespace="default",objective="latency"} > 0.144
+      and quorate:failures:ratio5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="latency"} > 0.144
+      and on() sum(increase(quorate_geo_store_request_duration_seconds_count{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="read"}[1h])) - sum(increase(quorate_geo_store_request_duration_seconds_bucket{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="read",le="0.128"}[1h])) >= 10)
+      or (quorate:failures:ratio6h{class="read",kind="GeoStore",name="demo",namespace="default",objective="latency"} > 0.06
+      and quorate:failures:ratio30m{class="read",kind="GeoStore",name="demo",namespace="default",objective="latency"} > 0.06
+      and on() sum(increase(quorate_geo_store_request_duration_seconds_count{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="read"}[6h])) - sum(increase(quorate_geo_store_request_duration_seconds_bucket{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="read",le="0.128"}[6h])) >= 10))
+      unless on() ((max_over_time(ALERTS{kind="GeoStore",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[6m])
+        or on() (max_over_time(ALERTS{kind="GeoStore",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[36m])
+          unless on() quorate:failures:ratio5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="latency"} > 0.06))
+        unless on() ALERTS{kind="GeoStore",name="demo",namespace="default",alertstate="firing",severity="page",objective=""})
+    labels:
+      class: read
+      kind: GeoStore
+      name: demo
+      namespace: default
+      objective: latency
+      resource: GeoStore default/demo
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateRequestsSlow.md
+      summary: "GeoStore default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
+  - alert: QuorateRequestsFail
+    expr: |-
+      ((quorate:failures:ratio1h{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0.0144
+      and quorate:failures:ratio5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0.0144
+      and on() sum(increase(quorate_geo_store_request_failures_total{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="write"}[1h])) >= 10)
+      or (quorate:failures:ratio6h{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0.006
+      and quorate:failures:ratio30m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0.006
+      and on() sum(increase(quorate_geo_store_request_failures_total{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="write"}[6h])) >= 10))
+      unless on() ((max_over_time(ALERTS{kind="GeoStore",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[6m])
+        or on() (max_over_time(ALERTS{kind="GeoStore",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[36m])
+          unless on() quorate:failures:ratio5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0.006))
+        unless on() ALERTS{kind="GeoStore",name="demo",namespace="default",alertstate="firing",severity="page",objective=""})
+    labels:
+      class: write
+      kind: GeoStore
+      name: demo
+      namespace: default
+      objective: availability
+      resource: GeoStore default/demo
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateRequestsFail.md
+      summary: "GeoStore default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 5 days"
+  - alert: QuorateRequestsSlow
+    expr: |-
+      ((quorate:failures:ratio1h{class="write",kind="GeoStore",name="demo",namespace="default",objective="latency"} > 0.144
+      and quorate:failures:ratio5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="latency"} > 0.144
+      and on() sum(increase(quorate_geo_store_request_duration_seconds_count{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="write"}[1h])) - sum(increase(quorate_geo_store_request_duration_seconds_bucket{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="write",le="0.128"}[1h])) >= 10)
+      or (quorate:failures:ratio6h{class="write",kind="GeoStore",name="demo",namespace="default",objective="latency"} > 0.06
+      and quorate:failures:ratio30m{class="write",kind="GeoStore",name="demo",namespace="default",objective="latency"} > 0.06
+      and on() sum(increase(quorate_geo_store_request_duration_seconds_count{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="write"}[6h])) - sum(increase(quorate_geo_store_request_duration_seconds_bucket{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="write",le="0.128"}[6h])) >= 10))
+      unless on() ((max_over_time(ALERTS{kind="GeoStore",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[6m])
+        or on() (max_over_time(ALERTS{kind="GeoStore",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[36m])
+          unless on() quorate:failures:ratio5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="latency"} > 0.06))
+        unless on() ALERTS{kind="GeoStore",name="demo",namespace="default",alertstate="firing",severity="page",objective=""})
+    labels:
+      class: write
+      kind: GeoStore
+      name: demo
+      namespace: default
+      objective: latency
+      resource: GeoStore default/demo
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateRequestsSlow.md
+      summary: "GeoStore default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
+  - alert: QuorateRegionsDiverge
+    expr: |-
+      ((quorate:failures:ratio1h{class="divergence",kind="GeoStore",name="demo",namespace="default",objective="compliance"} > 0.144
+      and quorate:failures:ratio5m{class="divergence",kind="GeoStore",name="demo",namespace="default",objective="compliance"} > 0.144
+      and on() sum(increase(quorate_geo_store_divergence_violations_total{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+"}[1h])) >= 10)
+      or (quorate:failures:ratio6h{class="divergence",kind="GeoStore",name="demo",namespace="default",objective="compliance"} > 0.06
+      and quorate:failures:ratio30m{class="divergence",kind="GeoStore",name="demo",namespace="default",objective="compliance"} > 0.06
+      and on() sum(increase(quorate_geo_store_divergence_violations_total{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+"}[6h])) >= 10))
+      unless on() ((max_over_time(ALERTS{kind="GeoStore",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[6m])
+        or on() (max_over_time(ALERTS{kind="GeoStore",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[36m])
+          unless on() quorate:failures:ratio5m{class="divergence",kind="GeoStore",name="demo",namespace="default",objective="compliance"} > 0.06))
+        unless on() ALERTS{kind="GeoStore",name="demo",namespace="default",alertstate="firing",severity="page",objective=""})
+    labels:
+      class: divergence
+      kind: GeoStore
+      name: demo
+      namespace: default
+      objective: compliance
+      resource: GeoStore default/demo
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateRegionsDiverge.md
+      summary: "GeoStore default/demo: regions are too often further apart than spec.divergenceObjectiveMs. At this rate, the 30-day error budget lasts at most 5 days"
 - name: GeoStore default/demo, days
   interval: 4m
   rules:
   - record: quorate:failures:ratio2h
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[2h]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[2h]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[2h]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[2h]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[2h]) / count_over_time(quorate:failures:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[2h]))), 1)
     labels:
       class: read
       kind: GeoStore
@@ -602,8 +665,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio1d
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[1d]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[1d]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[1d]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[1d]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[1d]) / count_over_time(quorate:failures:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[1d]))), 1)
     labels:
       class: read
       kind: GeoStore
@@ -611,8 +675,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio3d
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[3d]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[3d]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[3d]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[3d]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[3d]) / count_over_time(quorate:failures:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[3d]))), 1)
     labels:
       class: read
       kind: GeoStore
@@ -647,8 +712,9 @@ groups:
       namespace: default
       objective: latency
   - record: quorate:failures:ratio2h
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[2h]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[2h]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[2h]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[2h]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[2h]) / count_over_time(quorate:failures:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[2h]))), 1)
     labels:
       class: write
       kind: GeoStore
@@ -656,8 +722,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio1d
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[1d]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[1d]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[1d]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[1d]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[1d]) / count_over_time(quorate:failures:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[1d]))), 1)
     labels:
       class: write
       kind: GeoStore
@@ -665,8 +732,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio3d
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[3d]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[3d]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[3d]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[3d]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[3d]) / count_over_time(quorate:failures:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[3d]))), 1)
     labels:
       class: write
       kind: GeoStore
@@ -729,169 +797,103 @@ groups:
       objective: compliance
   - alert: QuorateRequestsFail
     expr: |-
-      quorate:failures:ratio1d{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0.003
+      (quorate:failures:ratio1d{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0.003
       and quorate:failures:ratio2h{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0.003
-      and on() sum(increase(quorate_geo_store_request_failures_total{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="read"}[1d])) >= 10
-    labels:
-      class: read
-      kind: GeoStore
-      name: demo
-      namespace: default
-      objective: availability
-      severity: ticket
-      window: 1d
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsFail.md
-      summary: "GeoStore default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 10 days"
-  - alert: QuorateRequestsFail
-    expr: |-
-      quorate:failures:ratio3d{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0.001
+      and on() sum(increase(quorate_geo_store_request_failures_total{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="read"}[1d])) >= 10)
+      or (quorate:failures:ratio3d{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0.001
       and quorate:failures:ratio6h{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0.001
-      and on() sum(increase(quorate_geo_store_request_failures_total{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="read"}[3d])) >= 10
+      and on() sum(increase(quorate_geo_store_request_failures_total{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="read"}[3d])) >= 10)
     labels:
       class: read
       kind: GeoStore
       name: demo
       namespace: default
       objective: availability
+      resource: GeoStore default/demo
       severity: ticket
-      window: 3d
     annotations:
       runbook: docs/runbooks/QuorateRequestsFail.md
       summary: "GeoStore default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - alert: QuorateRequestsSlow
     expr: |-
-      quorate:failures:ratio1d{class="read",kind="GeoStore",name="demo",namespace="default",objective="latency"} > 0.03
+      (quorate:failures:ratio1d{class="read",kind="GeoStore",name="demo",namespace="default",objective="latency"} > 0.03
       and quorate:failures:ratio2h{class="read",kind="GeoStore",name="demo",namespace="default",objective="latency"} > 0.03
-      and on() sum(increase(quorate_geo_store_request_duration_seconds_count{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="read"}[1d])) - sum(increase(quorate_geo_store_request_duration_seconds_bucket{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="read",le="0.128"}[1d])) >= 10
-    labels:
-      class: read
-      kind: GeoStore
-      name: demo
-      namespace: default
-      objective: latency
-      severity: ticket
-      window: 1d
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsSlow.md
-      summary: "GeoStore default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
-  - alert: QuorateRequestsSlow
-    expr: |-
-      quorate:failures:ratio3d{class="read",kind="GeoStore",name="demo",namespace="default",objective="latency"} > 0.01
+      and on() sum(increase(quorate_geo_store_request_duration_seconds_count{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="read"}[1d])) - sum(increase(quorate_geo_store_request_duration_seconds_bucket{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="read",le="0.128"}[1d])) >= 10)
+      or (quorate:failures:ratio3d{class="read",kind="GeoStore",name="demo",namespace="default",objective="latency"} > 0.01
       and quorate:failures:ratio6h{class="read",kind="GeoStore",name="demo",namespace="default",objective="latency"} > 0.01
-      and on() sum(increase(quorate_geo_store_request_duration_seconds_count{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="read"}[3d])) - sum(increase(quorate_geo_store_request_duration_seconds_bucket{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="read",le="0.128"}[3d])) >= 10
+      and on() sum(increase(quorate_geo_store_request_duration_seconds_count{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="read"}[3d])) - sum(increase(quorate_geo_store_request_duration_seconds_bucket{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="read",le="0.128"}[3d])) >= 10)
     labels:
       class: read
       kind: GeoStore
       name: demo
       namespace: default
       objective: latency
+      resource: GeoStore default/demo
       severity: ticket
-      window: 3d
     annotations:
       runbook: docs/runbooks/QuorateRequestsSlow.md
       summary: "GeoStore default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - alert: QuorateRequestsFail
     expr: |-
-      quorate:failures:ratio1d{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0.003
+      (quorate:failures:ratio1d{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0.003
       and quorate:failures:ratio2h{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0.003
-      and on() sum(increase(quorate_geo_store_request_failures_total{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="write"}[1d])) >= 10
-    labels:
-      class: write
-      kind: GeoStore
-      name: demo
-      namespace: default
-      objective: availability
-      severity: ticket
-      window: 1d
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsFail.md
-      summary: "GeoStore default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 10 days"
-  - alert: QuorateRequestsFail
-    expr: |-
-      quorate:failures:ratio3d{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0.001
+      and on() sum(increase(quorate_geo_store_request_failures_total{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="write"}[1d])) >= 10)
+      or (quorate:failures:ratio3d{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0.001
       and quorate:failures:ratio6h{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0.001
-      and on() sum(increase(quorate_geo_store_request_failures_total{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="write"}[3d])) >= 10
+      and on() sum(increase(quorate_geo_store_request_failures_total{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="write"}[3d])) >= 10)
     labels:
       class: write
       kind: GeoStore
       name: demo
       namespace: default
       objective: availability
+      resource: GeoStore default/demo
       severity: ticket
-      window: 3d
     annotations:
       runbook: docs/runbooks/QuorateRequestsFail.md
       summary: "GeoStore default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - alert: QuorateRequestsSlow
     expr: |-
-      quorate:failures:ratio1d{class="write",kind="GeoStore",name="demo",namespace="default",objective="latency"} > 0.03
+      (quorate:failures:ratio1d{class="write",kind="GeoStore",name="demo",namespace="default",objective="latency"} > 0.03
       and quorate:failures:ratio2h{class="write",kind="GeoStore",name="demo",namespace="default",objective="latency"} > 0.03
-      and on() sum(increase(quorate_geo_store_request_duration_seconds_count{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="write"}[1d])) - sum(increase(quorate_geo_store_request_duration_seconds_bucket{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="write",le="0.128"}[1d])) >= 10
-    labels:
-      class: write
-      kind: GeoStore
-      name: demo
-      namespace: default
-      objective: latency
-      severity: ticket
-      window: 1d
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsSlow.md
-      summary: "GeoStore default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
-  - alert: QuorateRequestsSlow
-    expr: |-
-      quorate:failures:ratio3d{class="write",kind="GeoStore",name="demo",namespace="default",objective="latency"} > 0.01
+      and on() sum(increase(quorate_geo_store_request_duration_seconds_count{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="write"}[1d])) - sum(increase(quorate_geo_store_request_duration_seconds_bucket{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="write",le="0.128"}[1d])) >= 10)
+      or (quorate:failures:ratio3d{class="write",kind="GeoStore",name="demo",namespace="default",objective="latency"} > 0.01
       and quorate:failures:ratio6h{class="write",kind="GeoStore",name="demo",namespace="default",objective="latency"} > 0.01
-      and on() sum(increase(quorate_geo_store_request_duration_seconds_count{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="write"}[3d])) - sum(increase(quorate_geo_store_request_duration_seconds_bucket{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="write",le="0.128"}[3d])) >= 10
+      and on() sum(increase(quorate_geo_store_request_duration_seconds_count{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="write"}[3d])) - sum(increase(quorate_geo_store_request_duration_seconds_bucket{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",class="write",le="0.128"}[3d])) >= 10)
     labels:
       class: write
       kind: GeoStore
       name: demo
       namespace: default
       objective: latency
+      resource: GeoStore default/demo
       severity: ticket
-      window: 3d
     annotations:
       runbook: docs/runbooks/QuorateRequestsSlow.md
       summary: "GeoStore default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - alert: QuorateRegionsDiverge
     expr: |-
-      quorate:failures:ratio1d{class="divergence",kind="GeoStore",name="demo",namespace="default",objective="compliance"} > 0.03
+      (quorate:failures:ratio1d{class="divergence",kind="GeoStore",name="demo",namespace="default",objective="compliance"} > 0.03
       and quorate:failures:ratio2h{class="divergence",kind="GeoStore",name="demo",namespace="default",objective="compliance"} > 0.03
-      and on() sum(increase(quorate_geo_store_divergence_violations_total{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+"}[1d])) >= 10
-    labels:
-      class: divergence
-      kind: GeoStore
-      name: demo
-      namespace: default
-      objective: compliance
-      severity: ticket
-      window: 1d
-    annotations:
-      runbook: docs/runbooks/QuorateRegionsDiverge.md
-      summary: "GeoStore default/demo: regions are too often further apart than spec.divergenceObjectiveMs. At this rate, the 30-day error budget lasts at most 10 days"
-  - alert: QuorateRegionsDiverge
-    expr: |-
-      quorate:failures:ratio3d{class="divergence",kind="GeoStore",name="demo",namespace="default",objective="compliance"} > 0.01
+      and on() sum(increase(quorate_geo_store_divergence_violations_total{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+"}[1d])) >= 10)
+      or (quorate:failures:ratio3d{class="divergence",kind="GeoStore",name="demo",namespace="default",objective="compliance"} > 0.01
       and quorate:failures:ratio6h{class="divergence",kind="GeoStore",name="demo",namespace="default",objective="compliance"} > 0.01
-      and on() sum(increase(quorate_geo_store_divergence_violations_total{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+"}[3d])) >= 10
+      and on() sum(increase(quorate_geo_store_divergence_violations_total{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+"}[3d])) >= 10)
     labels:
       class: divergence
       kind: GeoStore
       name: demo
       namespace: default
       objective: compliance
+      resource: GeoStore default/demo
       severity: ticket
-      window: 3d
     annotations:
       runbook: docs/runbooks/QuorateRegionsDiverge.md
       summary: "GeoStore default/demo: regions are too often further apart than spec.divergenceObjectiveMs. At this rate, the 30-day error budget lasts at most 30 days"
   - record: quorate:budget_left:ratio
-    expr: >-
-      1 -
-      (sum_over_time(quorate:failures:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[30d]) /
-      (sum_over_time(quorate:requests:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[30d]) > 0) or 0 * quorate:requests:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}) / 0.001
+    expr: |-
+      1 - (clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[30d]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[30d]) > 0) or 0 * quorate:requests:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[30d]) / count_over_time(quorate:failures:rate5m{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"}[30d]))), 1)) / 0.001
     labels:
       class: read
       kind: GeoStore
@@ -910,10 +912,9 @@ groups:
       namespace: default
       objective: latency
   - record: quorate:budget_left:ratio
-    expr: >-
-      1 -
-      (sum_over_time(quorate:failures:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[30d]) /
-      (sum_over_time(quorate:requests:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[30d]) > 0) or 0 * quorate:requests:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}) / 0.001
+    expr: |-
+      1 - (clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[30d]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[30d]) > 0) or 0 * quorate:requests:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[30d]) / count_over_time(quorate:failures:rate5m{class="write",kind="GeoStore",name="demo",namespace="default",objective="availability"}[30d]))), 1)) / 0.001
     labels:
       class: write
       kind: GeoStore

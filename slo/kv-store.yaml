@@ -159,9 +159,49 @@ groups:
       name: demo
       namespace: default
       objective: latency
+  - record: quorate:down:bool
+    expr: |-
+      max(quorate_operator_resource_availability{resource="KvStore default/demo",state="Down"})
+      or 0 * max(quorate_operator_resource_availability{resource="KvStore default/demo"})
+    labels:
+      kind: KvStore
+      name: demo
+      namespace: default
+      resource: KvStore default/demo
+  - record: quorate:downtime:ratio5m
+    expr: |-
+      max(avg_over_time(quorate:down:bool{kind="KvStore",name="demo",namespace="default"}[5m]))
+      - (sum(quorate:failures:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0)) or vector(0)) > 0
+    labels:
+      class: read
+      kind: KvStore
+      name: demo
+      namespace: default
+      objective: availability
+  - record: quorate:downtime:ratio5m
+    expr: |-
+      max(avg_over_time(quorate:down:bool{kind="KvStore",name="demo",namespace="default"}[5m]))
+      - (sum(quorate:failures:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0)) or vector(0)) > 0
+    labels:
+      class: write
+      kind: KvStore
+      name: demo
+      namespace: default
+      objective: availability
+  - record: quorate:downtime:ratio5m
+    expr: |-
+      max(avg_over_time(quorate:down:bool{kind="KvStore",name="demo",namespace="default"}[5m]))
+      - (sum(quorate:failures:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0)) or vector(0)) > 0
+    labels:
+      class: dynamodb
+      kind: KvStore
+      name: demo
+      namespace: default
+      objective: availability
   - record: quorate:failures:ratio5m
-    expr: >-
-      quorate:failures:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0)
+    expr: |-
+      clamp_max(sum(quorate:failures:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0)
+      or sum(quorate:downtime:ratio5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"})), 1)
     labels:
       class: read
       kind: KvStore
@@ -169,8 +209,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio30m
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[30m]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[30m]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[30m]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[30m]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[30m]) / count_over_time(quorate:failures:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[30m]))), 1)
     labels:
       class: read
       kind: KvStore
@@ -178,8 +219,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio1h
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[1h]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[1h]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[1h]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[1h]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[1h]) / count_over_time(quorate:failures:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[1h]))), 1)
     labels:
       class: read
       kind: KvStore
@@ -187,8 +229,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio6h
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[6h]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[6h]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[6h]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[6h]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[6h]) / count_over_time(quorate:failures:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[6h]))), 1)
     labels:
       class: read
       kind: KvStore
@@ -232,8 +275,9 @@ groups:
       namespace: default
       objective: latency
   - record: quorate:failures:ratio5m
-    expr: >-
-      quorate:failures:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0)
+    expr: |-
+      clamp_max(sum(quorate:failures:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0)
+      or sum(quorate:downtime:ratio5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"})), 1)
     labels:
       class: write
       kind: KvStore
@@ -241,8 +285,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio30m
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[30m]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[30m]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[30m]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[30m]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[30m]) / count_over_time(quorate:failures:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[30m]))), 1)
     labels:
       class: write
       kind: KvStore
@@ -250,8 +295,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio1h
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[1h]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[1h]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[1h]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[1h]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[1h]) / count_over_time(quorate:failures:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[1h]))), 1)
     labels:
       class: write
       kind: KvStore
@@ -259,8 +305,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio6h
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[6h]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[6h]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[6h]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[6h]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[6h]) / count_over_time(quorate:failures:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[6h]))), 1)
     labels:
       class: write
       kind: KvStore
@@ -304,8 +351,9 @@ groups:
       namespace: default
       objective: latency
   - record: quorate:failures:ratio5m
-    expr: >-
-      quorate:failures:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0)
+    expr: |-
+      clamp_max(sum(quorate:failures:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0)
+      or sum(quorate:downtime:ratio5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"})), 1)
     labels:
       class: dynamodb
       kind: KvStore
@@ -313,8 +361,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio30m
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[30m]) / (sum_over_time(quorate:requests:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[30m]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[30m]) / (sum_over_time(quorate:requests:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[30m]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[30m]) / count_over_time(quorate:failures:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[30m]))), 1)
     labels:
       class: dynamodb
       kind: KvStore
@@ -322,8 +371,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio1h
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[1h]) / (sum_over_time(quorate:requests:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[1h]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[1h]) / (sum_over_time(quorate:requests:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[1h]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[1h]) / count_over_time(quorate:failures:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[1h]))), 1)
     labels:
       class: dynamodb
       kind: KvStore
@@ -331,8 +381,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio6h
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[6h]) / (sum_over_time(quorate:requests:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[6h]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[6h]) / (sum_over_time(quorate:requests:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[6h]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[6h]) / count_over_time(quorate:failures:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[6h]))), 1)
     labels:
       class: dynamodb
       kind: KvStore
@@ -375,205 +426,16 @@ groups:
       name: demo
       namespace: default
       objective: latency
-  - alert: QuorateRequestsFail
-    expr: |-
-      quorate:failures:ratio1h{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.0144
-      and quorate:failures:ratio5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.0144
-      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"GET|HEAD",status="5xx"}[1h])) >= 10
-    labels:
-      class: read
-      kind: KvStore
-      name: demo
-      namespace: default
-      objective: availability
-      severity: page
-      window: 1h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsFail.md
-      summary: "KvStore default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
-  - alert: QuorateRequestsFail
-    expr: |-
-      quorate:failures:ratio6h{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.006
-      and quorate:failures:ratio30m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.006
-      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"GET|HEAD",status="5xx"}[6h])) >= 10
-    labels:
-      class: read
-      kind: KvStore
-      name: demo
-      namespace: default
-      objective: availability
-      severity: page
-      window: 6h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsFail.md
-      summary: "KvStore default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 5 days"
-  - alert: QuorateRequestsSlow
-    expr: |-
-      quorate:failures:ratio1h{class="read",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.144
-      and quorate:failures:ratio5m{class="read",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.144
-      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"GET|HEAD"}[1h])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"GET|HEAD",le="0.128"}[1h])) >= 10
-    labels:
-      class: read
-      kind: KvStore
-      name: demo
-      namespace: default
-      objective: latency
-      severity: page
-      window: 1h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsSlow.md
-      summary: "KvStore default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 50 hours"
-  - alert: QuorateRequestsSlow
-    expr: |-
-      quorate:failures:ratio6h{class="read",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.06
-      and quorate:failures:ratio30m{class="read",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.06
-      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"GET|HEAD"}[6h])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"GET|HEAD",le="0.128"}[6h])) >= 10
-    labels:
-      class: read
-      kind: KvStore
-      name: demo
-      namespace: default
-      objective: latency
-      severity: page
-      window: 6h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsSlow.md
-      summary: "KvStore default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
-  - alert: QuorateRequestsFail
-    expr: |-
-      quorate:failures:ratio1h{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.0144
-      and quorate:failures:ratio5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.0144
-      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"PUT|POST|DELETE",status="5xx"}[1h])) >= 10
-    labels:
-      class: write
-      kind: KvStore
-      name: demo
-      namespace: default
-      objective: availability
-      severity: page
-      window: 1h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsFail.md
-      summary: "KvStore default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
-  - alert: QuorateRequestsFail
-    expr: |-
-      quorate:failures:ratio6h{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.006
-      and quorate:failures:ratio30m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.006
-      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"PUT|POST|DELETE",status="5xx"}[6h])) >= 10
-    labels:
-      class: write
-      kind: KvStore
-      name: demo
-      namespace: default
-      objective: availability
-      severity: page
-      window: 6h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsFail.md
-      summary: "KvStore default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 5 days"
-  - alert: QuorateRequestsSlow
-    expr: |-
-      quorate:failures:ratio1h{class="write",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.144
-      and quorate:failures:ratio5m{class="write",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.144
-      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"PUT|POST|DELETE"}[1h])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"PUT|POST|DELETE",le="0.128"}[1h])) >= 10
-    labels:
-      class: write
-      kind: KvStore
-      name: demo
-      namespace: default
-      objective: latency
-      severity: page
-      window: 1h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsSlow.md
-      summary: "KvStore default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 50 hours"
-  - alert: QuorateRequestsSlow
-    expr: |-
-      quorate:failures:ratio6h{class="write",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.06
-      and quorate:failures:ratio30m{class="write",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.06
-      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"PUT|POST|DELETE"}[6h])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"PUT|POST|DELETE",le="0.128"}[6h])) >= 10
-    labels:
-      class: write
-      kind: KvStore
-      name: demo
-      namespace: default
-      objective: latency
-      severity: page
-      window: 6h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsSlow.md
-      summary: "KvStore default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
-  - alert: QuorateRequestsFail
-    expr: |-
-      quorate:failures:ratio1h{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.0144
-      and quorate:failures:ratio5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.0144
-      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-kvs-[0-9]+",listener="dynamodb",method="POST",status="5xx"}[1h])) >= 10
-    labels:
-      class: dynamodb
-      kind: KvStore
-      name: demo
-      namespace: default
-      objective: availability
-      severity: page
-      window: 1h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsFail.md
-      summary: "KvStore default/demo: too many dynamodb requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
-  - alert: QuorateRequestsFail
-    expr: |-
-      quorate:failures:ratio6h{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.006
-      and quorate:failures:ratio30m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.006
-      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-kvs-[0-9]+",listener="dynamodb",method="POST",status="5xx"}[6h])) >= 10
-    labels:
-      class: dynamodb
-      kind: KvStore
-      name: demo
-      namespace: default
-      objective: availability
-      severity: page
-      window: 6h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsFail.md
-      summary: "KvStore default/demo: too many dynamodb requests fail. At this rate, the 30-day error budget lasts at most 5 days"
-  - alert: QuorateRequestsSlow
-    expr: |-
-      quorate:failures:ratio1h{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.144
-      and quorate:failures:ratio5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.144
-      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-kvs-[0-9]+",listener="dynamodb",method="POST"}[1h])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-kvs-[0-9]+",listener="dynamodb",method="POST",le="0.128"}[1h])) >= 10
-    labels:
-      class: dynamodb
-      kind: KvStore
-      name: demo
-      namespace: default
-      objective: latency
-      severity: page
-      window: 1h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsSlow.md
-      summary: "KvStore default/demo: too many dynamodb requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 50 hours"
-  - alert: QuorateRequestsSlow
-    expr: |-
-      quorate:failures:ratio6h{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.06
-      and quorate:failures:ratio30m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.06
-      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-kvs-[0-9]+",listener="dynamodb",method="POST"}[6h])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-kvs-[0-9]+",listener="dynamodb",method="POST",le="0.128"}[6h])) >= 10
-    labels:
-      class: dynamodb
-      kind: KvStore
-      name: demo
-      namespace: default
-      objective: latency
-      severity: page
-      window: 6h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsSlow.md
-      summary: "KvStore default/demo: too many dynamodb requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
   - alert: QuorateUnseen
-    expr: absent(quorate_build_info{namespace="default",pod=~"demo-kvs-[0-9]+"})
+    expr: |-
+      absent(quorate_build_info{namespace="default",pod=~"demo-kvs-[0-9]+"})
+      unless on() last_over_time(quorate_operator_resource_availability{resource="KvStore default/demo",state=~"Starting|Restarting|Stopped"}[2m])
     for: 5m
     labels:
       kind: KvStore
       name: demo
       namespace: default
+      resource: KvStore default/demo
       severity: page
     annotations:
       runbook: docs/runbooks/QuorateUnseen.md
@@ -585,6 +447,7 @@ groups:
       kind: KvStore
       name: demo
       namespace: default
+      resource: KvStore default/demo
       severity: ticket
     annotations:
       runbook: docs/runbooks/QuorateMembersMissing.md
@@ -598,6 +461,7 @@ groups:
       kind: KvStore
       name: demo
       namespace: default
+      resource: KvStore default/demo
       severity: ticket
     annotations:
       runbook: docs/runbooks/QuorateUpgradeWaits.md
@@ -611,6 +475,7 @@ groups:
       kind: KvStore
       name: demo
       namespace: default
+      resource: KvStore default/demo
       severity: ticket
     annotations:
       runbook: docs/runbooks/QuorateRequestsRefused.md
@@ -625,42 +490,49 @@ groups:
       kind: KvStore
       name: demo
       namespace: default
+      resource: KvStore default/demo
       severity: ticket
     annotations:
       runbook: docs/runbooks/QuorateCertificateEnds.md
       summary: "KvStore default/demo: the TLS certificate of {{ $labels.pod }} expires soon and has not been renewed"
   - alert: QuorateClientsRefused
-    expr: >-
-      max by (pod)
-      (quorate_refusing{namespace="default",pod=~"demo-kvs-[0-9]+",cause="connection-limit"}) > 0
+    expr: |-
+      max by (pod) (quorate_refusing{namespace="default",pod=~"demo-kvs-[0-9]+",cause="connection-limit"}) > 0
+      unless on() last_over_time(quorate_operator_resource_availability{resource="KvStore default/demo",state=~"Starting|Restarting|Stopped"}[2m])
     for: 5m
     labels:
       kind: KvStore
       name: demo
       namespace: default
+      resource: KvStore default/demo
       severity: page
     annotations:
       runbook: docs/runbooks/QuorateClientsRefused.md
       summary: "KvStore default/demo: {{ $labels.pod }} is rejecting connections because a port has reached its limit"
   - alert: QuorateNoLeader
-    expr: sum(quorate_kv_store_controller{namespace="default",pod=~"demo-kvs-[0-9]+"}) < 1
+    expr: |-
+      sum(quorate_kv_store_controller{namespace="default",pod=~"demo-kvs-[0-9]+"}) < 1
+      unless on() last_over_time(quorate_operator_resource_availability{resource="KvStore default/demo",state=~"Starting|Restarting|Stopped"}[2m])
     for: 1m
     labels:
       kind: KvStore
       name: demo
       namespace: default
+      resource: KvStore default/demo
       severity: page
     annotations:
       runbook: docs/runbooks/QuorateNoLeader.md
       summary: "KvStore default/demo: the Raft group has no leader. Ranges with a quorum keep serving, but none is split, moved or replicated again"
   - alert: QuorateRangesUnavailable
-    expr: >-
+    expr: |-
       sum(quorate_kv_store_unavailable_ranges{namespace="default",pod=~"demo-kvs-[0-9]+"}) > 0
+      unless on() last_over_time(quorate_operator_resource_availability{resource="KvStore default/demo",state=~"Starting|Restarting|Stopped"}[2m])
     for: 1m
     labels:
       kind: KvStore
       name: demo
       namespace: default
+      resource: KvStore default/demo
       severity: page
     annotations:
       runbook: docs/runbooks/QuorateRangesUnavailable.md
@@ -673,19 +545,21 @@ groups:
       kind: KvStore
       name: demo
       namespace: default
+      resource: KvStore default/demo
       severity: ticket
     annotations:
       runbook: docs/runbooks/QuorateRangesUnderReplicated.md
       summary: "KvStore default/demo: some ranges have had too few reachable replicas for 15 minutes"
   - alert: QuorateDiskFull
-    expr: >-
-      min by (pod)
-      (quorate_group_free_bytes{namespace="default",pod=~"demo-kvs-[0-9]+"}) < 603979776
+    expr: |-
+      min by (pod) (quorate_group_free_bytes{namespace="default",pod=~"demo-kvs-[0-9]+"}) < 603979776
+      unless on() last_over_time(quorate_operator_resource_availability{resource="KvStore default/demo",state=~"Starting|Restarting|Stopped"}[2m])
     for: 1m
     labels:
       kind: KvStore
       name: demo
       namespace: default
+      resource: KvStore default/demo
       severity: page
     annotations:
       runbook: docs/runbooks/QuorateDiskFull.md
@@ -699,16 +573,216 @@ groups:
       kind: KvStore
       name: demo
       namespace: default
+      resource: KvStore default/demo
       severity: ticket
     annotations:
       runbook: docs/runbooks/QuorateDiskFills.md
       summary: "KvStore default/demo: the volume of {{ $labels.pod }} is predicted to fill up within four days"
+  - alert: QuorateDown
+    expr: |-
+      max by (resource) (quorate_operator_resource_availability{resource="KvStore default/demo",state="Down"}
+      or (ALERTS{kind="KvStore",name="demo",namespace="default",alertstate="firing",alertname="QuorateDown"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{resource="KvStore default/demo"}[10m])
+        unless on(resource) quorate_operator_resource_availability{resource="KvStore default/demo"}))
+    for: 30s
+    labels:
+      kind: KvStore
+      name: demo
+      namespace: default
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateDown.md
+      summary: "{{ $labels.resource }}: no pod is ready to serve clients{{ range printf \"max by (reason) (quorate_operator_resource_availability{resource='%s',reason!='',state='Down'})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
+  - alert: QuorateDataReset
+    expr: |-
+      max by (resource) (quorate_operator_resource_data_reset{resource="KvStore default/demo"}
+      or (ALERTS{kind="KvStore",name="demo",namespace="default",alertstate="firing",alertname="QuorateDataReset"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{resource="KvStore default/demo"}[10m])
+        unless on(resource) quorate_operator_resource_availability{resource="KvStore default/demo"}))
+    for: 30s
+    labels:
+      kind: KvStore
+      name: demo
+      namespace: default
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateDataReset.md
+      summary: "{{ $labels.resource }}: stored data was lost. Restore a backup, or accept the loss{{ range printf \"max by (reason) (quorate_operator_resource_data_reset{resource='%s',reason!=''})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
+  - alert: QuorateDegraded
+    expr: |-
+      max by (resource) (quorate_operator_resource_condition{resource="KvStore default/demo",type="Degraded",status="True",reason!~"DataReset|RolledBack"}
+      or (ALERTS{kind="KvStore",name="demo",namespace="default",alertstate="firing",alertname="QuorateDegraded"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{resource="KvStore default/demo"}[10m])
+        unless on(resource) quorate_operator_resource_availability{resource="KvStore default/demo"}))
+    for: 15m
+    labels:
+      kind: KvStore
+      name: demo
+      namespace: default
+      severity: ticket
+    annotations:
+      runbook: docs/runbooks/QuorateDegraded.md
+      summary: "{{ $labels.resource }}: it has been Degraded for 15 minutes{{ range printf \"max by (reason) (quorate_operator_resource_condition{resource='%s',reason!='',type='Degraded',status='True',reason!~'DataReset|RolledBack'})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
+  - alert: QuorateRolloutAsks
+    expr: |-
+      max by (resource) (quorate_operator_rollout_asks{resource="KvStore default/demo"}
+      or (ALERTS{kind="KvStore",name="demo",namespace="default",alertstate="firing",alertname="QuorateRolloutAsks"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{resource="KvStore default/demo"}[10m])
+        unless on(resource) quorate_operator_resource_availability{resource="KvStore default/demo"}))
+    for: 1m
+    labels:
+      kind: KvStore
+      name: demo
+      namespace: default
+      severity: ticket
+    annotations:
+      runbook: docs/runbooks/QuorateRolloutAsks.md
+      summary: "{{ $labels.resource }}: a rollout is paused, inconclusive or rolled back, and needs a decision{{ range printf \"max by (reason) (quorate_operator_rollout_asks{resource='%s',reason!=''})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
+  - alert: QuorateRequestsFail
+    expr: |-
+      ((quorate:failures:ratio1h{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.0144
+      and quorate:failures:ratio5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.0144
+      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"GET|HEAD",status="5xx"}[1h])) >= 10)
+      or (quorate:failures:ratio6h{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.006
+      and quorate:failures:ratio30m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.006
+      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"GET|HEAD",status="5xx"}[6h])) >= 10))
+      unless on() ((max_over_time(ALERTS{kind="KvStore",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[6m])
+        or on() (max_over_time(ALERTS{kind="KvStore",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[36m])
+          unless on() quorate:failures:ratio5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.006))
+        unless on() ALERTS{kind="KvStore",name="demo",namespace="default",alertstate="firing",severity="page",objective=""})
+    labels:
+      class: read
+      kind: KvStore
+      name: demo
+      namespace: default
+      objective: availability
+      resource: KvStore default/demo
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateRequestsFail.md
+      summary: "KvStore default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 5 days"
+  - alert: QuorateRequestsSlow
+    expr: |-
+      ((quorate:failures:ratio1h{class="read",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.144
+      and quorate:failures:ratio5m{class="read",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.144
+      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"GET|HEAD"}[1h])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"GET|HEAD",le="0.128"}[1h])) >= 10)
+      or (quorate:failures:ratio6h{class="read",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.06
+      and quorate:failures:ratio30m{class="read",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.06
+      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"GET|HEAD"}[6h])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"GET|HEAD",le="0.128"}[6h])) >= 10))
+      unless on() ((max_over_time(ALERTS{kind="KvStore",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[6m])
+        or on() (max_over_time(ALERTS{kind="KvStore",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[36m])
+          unless on() quorate:failures:ratio5m{class="read",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.06))
+        unless on() ALERTS{kind="KvStore",name="demo",namespace="default",alertstate="firing",severity="page",objective=""})
+    labels:
+      class: read
+      kind: KvStore
+      name: demo
+      namespace: default
+      objective: latency
+      resource: KvStore default/demo
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateRequestsSlow.md
+      summary: "KvStore default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
+  - alert: QuorateRequestsFail
+    expr: |-
+      ((quorate:failures:ratio1h{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.0144
+      and quorate:failures:ratio5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.0144
+      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"PUT|POST|DELETE",status="5xx"}[1h])) >= 10)
+      or (quorate:failures:ratio6h{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.006
+      and quorate:failures:ratio30m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.006
+      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"PUT|POST|DELETE",status="5xx"}[6h])) >= 10))
+      unless on() ((max_over_time(ALERTS{kind="KvStore",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[6m])
+        or on() (max_over_time(ALERTS{kind="KvStore",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[36m])
+          unless on() quorate:failures:ratio5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.006))
+        unless on() ALERTS{kind="KvStore",name="demo",namespace="default",alertstate="firing",severity="page",objective=""})
+    labels:
+      class: write
+      kind: KvStore
+      name: demo
+      namespace: default
+      objective: availability
+      resource: KvStore default/demo
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateRequestsFail.md
+      summary: "KvStore default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 5 days"
+  - alert: QuorateRequestsSlow
+    expr: |-
+      ((quorate:failures:ratio1h{class="write",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.144
+      and quorate:failures:ratio5m{class="write",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.144
+      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"PUT|POST|DELETE"}[1h])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"PUT|POST|DELETE",le="0.128"}[1h])) >= 10)
+      or (quorate:failures:ratio6h{class="write",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.06
+      and quorate:failures:ratio30m{class="write",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.06
+      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"PUT|POST|DELETE"}[6h])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"PUT|POST|DELETE",le="0.128"}[6h])) >= 10))
+      unless on() ((max_over_time(ALERTS{kind="KvStore",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[6m])
+        or on() (max_over_time(ALERTS{kind="KvStore",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[36m])
+          unless on() quorate:failures:ratio5m{class="write",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.06))
+        unless on() ALERTS{kind="KvStore",name="demo",namespace="default",alertstate="firing",severity="page",objective=""})
+    labels:
+      class: write
+      kind: KvStore
+      name: demo
+      namespace: default
+      objective: latency
+      resource: KvStore default/demo
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateRequestsSlow.md
+      summary: "KvStore default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
+  - alert: QuorateRequestsFail
+    expr: |-
+      ((quorate:failures:ratio1h{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.0144
+      and quorate:failures:ratio5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.0144
+      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-kvs-[0-9]+",listener="dynamodb",method="POST",status="5xx"}[1h])) >= 10)
+      or (quorate:failures:ratio6h{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.006
+      and quorate:failures:ratio30m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.006
+      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-kvs-[0-9]+",listener="dynamodb",method="POST",status="5xx"}[6h])) >= 10))
+      unless on() ((max_over_time(ALERTS{kind="KvStore",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[6m])
+        or on() (max_over_time(ALERTS{kind="KvStore",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[36m])
+          unless on() quorate:failures:ratio5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.006))
+        unless on() ALERTS{kind="KvStore",name="demo",namespace="default",alertstate="firing",severity="page",objective=""})
+    labels:
+      class: dynamodb
+      kind: KvStore
+      name: demo
+      namespace: default
+      objective: availability
+      resource: KvStore default/demo
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateRequestsFail.md
+      summary: "KvStore default/demo: too many dynamodb requests fail. At this rate, the 30-day error budget lasts at most 5 days"
+  - alert: QuorateRequestsSlow
+    expr: |-
+      ((quorate:failures:ratio1h{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.144
+      and quorate:failures:ratio5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.144
+      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-kvs-[0-9]+",listener="dynamodb",method="POST"}[1h])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-kvs-[0-9]+",listener="dynamodb",method="POST",le="0.128"}[1h])) >= 10)
+      or (quorate:failures:ratio6h{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.06
+      and quorate:failures:ratio30m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.06
+      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-kvs-[0-9]+",listener="dynamodb",method="POST"}[6h])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-kvs-[0-9]+",listener="dynamodb",method="POST",le="0.128"}[6h])) >= 10))
+      unless on() ((max_over_time(ALERTS{kind="KvStore",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[6m])
+        or on() (max_over_time(ALERTS{kind="KvStore",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[36m])
+          unless on() quorate:failures:ratio5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.06))
+        unless on() ALERTS{kind="KvStore",name="demo",namespace="default",alertstate="firing",severity="page",objective=""})
+    labels:
+      class: dynamodb
+      kind: KvStore
+      name: demo
+      namespace: default
+      objective: latency
+      resource: KvStore default/demo
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateRequestsSlow.md
+      summary: "KvStore default/demo: too many dynamodb requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
 - name: KvStore default/demo, days
   interval: 4m
   rules:
   - record: quorate:failures:ratio2h
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[2h]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[2h]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[2h]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[2h]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[2h]) / count_over_time(quorate:failures:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[2h]))), 1)
     labels:
       class: read
       kind: KvStore
@@ -716,8 +790,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio1d
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[1d]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[1d]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[1d]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[1d]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[1d]) / count_over_time(quorate:failures:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[1d]))), 1)
     labels:
       class: read
       kind: KvStore
@@ -725,8 +800,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio3d
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[3d]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[3d]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[3d]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[3d]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[3d]) / count_over_time(quorate:failures:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[3d]))), 1)
     labels:
       class: read
       kind: KvStore
@@ -761,8 +837,9 @@ groups:
       namespace: default
       objective: latency
   - record: quorate:failures:ratio2h
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[2h]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[2h]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[2h]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[2h]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[2h]) / count_over_time(quorate:failures:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[2h]))), 1)
     labels:
       class: write
       kind: KvStore
@@ -770,8 +847,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio1d
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[1d]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[1d]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[1d]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[1d]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[1d]) / count_over_time(quorate:failures:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[1d]))), 1)
     labels:
       class: write
       kind: KvStore
@@ -779,8 +857,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio3d
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[3d]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[3d]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[3d]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[3d]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[3d]) / count_over_time(quorate:failures:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[3d]))), 1)
     labels:
       class: write
       kind: KvStore
@@ -815,8 +894,9 @@ groups:
       namespace: default
       objective: latency
   - record: quorate:failures:ratio2h
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[2h]) / (sum_over_time(quorate:requests:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[2h]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[2h]) / (sum_over_time(quorate:requests:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[2h]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[2h]) / count_over_time(quorate:failures:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[2h]))), 1)
     labels:
       class: dynamodb
       kind: KvStore
@@ -824,8 +904,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio1d
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[1d]) / (sum_over_time(quorate:requests:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[1d]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[1d]) / (sum_over_time(quorate:requests:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[1d]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[1d]) / count_over_time(quorate:failures:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[1d]))), 1)
     labels:
       class: dynamodb
       kind: KvStore
@@ -833,8 +914,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio3d
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[3d]) / (sum_over_time(quorate:requests:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[3d]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[3d]) / (sum_over_time(quorate:requests:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[3d]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[3d]) / count_over_time(quorate:failures:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[3d]))), 1)
     labels:
       class: dynamodb
       kind: KvStore
@@ -870,201 +952,122 @@ groups:
       objective: latency
   - alert: QuorateRequestsFail
     expr: |-
-      quorate:failures:ratio1d{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.003
+      (quorate:failures:ratio1d{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.003
       and quorate:failures:ratio2h{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.003
-      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"GET|HEAD",status="5xx"}[1d])) >= 10
-    labels:
-      class: read
-      kind: KvStore
-      name: demo
-      namespace: default
-      objective: availability
-      severity: ticket
-      window: 1d
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsFail.md
-      summary: "KvStore default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 10 days"
-  - alert: QuorateRequestsFail
-    expr: |-
-      quorate:failures:ratio3d{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.001
+      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"GET|HEAD",status="5xx"}[1d])) >= 10)
+      or (quorate:failures:ratio3d{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.001
       and quorate:failures:ratio6h{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.001
-      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"GET|HEAD",status="5xx"}[3d])) >= 10
+      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"GET|HEAD",status="5xx"}[3d])) >= 10)
     labels:
       class: read
       kind: KvStore
       name: demo
       namespace: default
       objective: availability
+      resource: KvStore default/demo
       severity: ticket
-      window: 3d
     annotations:
       runbook: docs/runbooks/QuorateRequestsFail.md
       summary: "KvStore default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - alert: QuorateRequestsSlow
     expr: |-
-      quorate:failures:ratio1d{class="read",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.03
+      (quorate:failures:ratio1d{class="read",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.03
       and quorate:failures:ratio2h{class="read",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.03
-      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"GET|HEAD"}[1d])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"GET|HEAD",le="0.128"}[1d])) >= 10
-    labels:
-      class: read
-      kind: KvStore
-      name: demo
-      namespace: default
-      objective: latency
-      severity: ticket
-      window: 1d
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsSlow.md
-      summary: "KvStore default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
-  - alert: QuorateRequestsSlow
-    expr: |-
-      quorate:failures:ratio3d{class="read",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.01
+      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"GET|HEAD"}[1d])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"GET|HEAD",le="0.128"}[1d])) >= 10)
+      or (quorate:failures:ratio3d{class="read",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.01
       and quorate:failures:ratio6h{class="read",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.01
-      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"GET|HEAD"}[3d])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"GET|HEAD",le="0.128"}[3d])) >= 10
+      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"GET|HEAD"}[3d])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"GET|HEAD",le="0.128"}[3d])) >= 10)
     labels:
       class: read
       kind: KvStore
       name: demo
       namespace: default
       objective: latency
+      resource: KvStore default/demo
       severity: ticket
-      window: 3d
     annotations:
       runbook: docs/runbooks/QuorateRequestsSlow.md
       summary: "KvStore default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - alert: QuorateRequestsFail
     expr: |-
-      quorate:failures:ratio1d{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.003
+      (quorate:failures:ratio1d{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.003
       and quorate:failures:ratio2h{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.003
-      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"PUT|POST|DELETE",status="5xx"}[1d])) >= 10
-    labels:
-      class: write
-      kind: KvStore
-      name: demo
-      namespace: default
-      objective: availability
-      severity: ticket
-      window: 1d
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsFail.md
-      summary: "KvStore default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 10 days"
-  - alert: QuorateRequestsFail
-    expr: |-
-      quorate:failures:ratio3d{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.001
+      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"PUT|POST|DELETE",status="5xx"}[1d])) >= 10)
+      or (quorate:failures:ratio3d{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.001
       and quorate:failures:ratio6h{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.001
-      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"PUT|POST|DELETE",status="5xx"}[3d])) >= 10
+      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"PUT|POST|DELETE",status="5xx"}[3d])) >= 10)
     labels:
       class: write
       kind: KvStore
       name: demo
       namespace: default
       objective: availability
+      resource: KvStore default/demo
       severity: ticket
-      window: 3d
     annotations:
       runbook: docs/runbooks/QuorateRequestsFail.md
       summary: "KvStore default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - alert: QuorateRequestsSlow
     expr: |-
-      quorate:failures:ratio1d{class="write",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.03
+      (quorate:failures:ratio1d{class="write",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.03
       and quorate:failures:ratio2h{class="write",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.03
-      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"PUT|POST|DELETE"}[1d])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"PUT|POST|DELETE",le="0.128"}[1d])) >= 10
-    labels:
-      class: write
-      kind: KvStore
-      name: demo
-      namespace: default
-      objective: latency
-      severity: ticket
-      window: 1d
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsSlow.md
-      summary: "KvStore default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
-  - alert: QuorateRequestsSlow
-    expr: |-
-      quorate:failures:ratio3d{class="write",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.01
+      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"PUT|POST|DELETE"}[1d])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"PUT|POST|DELETE",le="0.128"}[1d])) >= 10)
+      or (quorate:failures:ratio3d{class="write",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.01
       and quorate:failures:ratio6h{class="write",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.01
-      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"PUT|POST|DELETE"}[3d])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"PUT|POST|DELETE",le="0.128"}[3d])) >= 10
+      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"PUT|POST|DELETE"}[3d])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-kvs-[0-9]+",listener="client",method=~"PUT|POST|DELETE",le="0.128"}[3d])) >= 10)
     labels:
       class: write
       kind: KvStore
       name: demo
       namespace: default
       objective: latency
+      resource: KvStore default/demo
       severity: ticket
-      window: 3d
     annotations:
       runbook: docs/runbooks/QuorateRequestsSlow.md
       summary: "KvStore default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - alert: QuorateRequestsFail
     expr: |-
-      quorate:failures:ratio1d{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.003
+      (quorate:failures:ratio1d{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.003
       and quorate:failures:ratio2h{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.003
-      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-kvs-[0-9]+",listener="dynamodb",method="POST",status="5xx"}[1d])) >= 10
-    labels:
-      class: dynamodb
-      kind: KvStore
-      name: demo
-      namespace: default
-      objective: availability
-      severity: ticket
-      window: 1d
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsFail.md
-      summary: "KvStore default/demo: too many dynamodb requests fail. At this rate, the 30-day error budget lasts at most 10 days"
-  - alert: QuorateRequestsFail
-    expr: |-
-      quorate:failures:ratio3d{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.001
+      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-kvs-[0-9]+",listener="dynamodb",method="POST",status="5xx"}[1d])) >= 10)
+      or (quorate:failures:ratio3d{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.001
       and quorate:failures:ratio6h{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"} > 0.001
-      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-kvs-[0-9]+",listener="dynamodb",method="POST",status="5xx"}[3d])) >= 10
+      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-kvs-[0-9]+",listener="dynamodb",method="POST",status="5xx"}[3d])) >= 10)
     labels:
       class: dynamodb
       kind: KvStore
       name: demo
       namespace: default
       objective: availability
+      resource: KvStore default/demo
       severity: ticket
-      window: 3d
     annotations:
       runbook: docs/runbooks/QuorateRequestsFail.md
       summary: "KvStore default/demo: too many dynamodb requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - alert: QuorateRequestsSlow
     expr: |-
-      quorate:failures:ratio1d{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.03
+      (quorate:failures:ratio1d{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.03
       and quorate:failures:ratio2h{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.03
-      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-kvs-[0-9]+",listener="dynamodb",method="POST"}[1d])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-kvs-[0-9]+",listener="dynamodb",method="POST",le="0.128"}[1d])) >= 10
-    labels:
-      class: dynamodb
-      kind: KvStore
-      name: demo
-      namespace: default
-      objective: latency
-      severity: ticket
-      window: 1d
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsSlow.md
-      summary: "KvStore default/demo: too many dynamodb requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
-  - alert: QuorateRequestsSlow
-    expr: |-
-      quorate:failures:ratio3d{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.01
+      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-kvs-[0-9]+",listener="dynamodb",method="POST"}[1d])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-kvs-[0-9]+",listener="dynamodb",method="POST",le="0.128"}[1d])) >= 10)
+      or (quorate:failures:ratio3d{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.01
       and quorate:failures:ratio6h{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="latency"} > 0.01
-      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-kvs-[0-9]+",listener="dynamodb",method="POST"}[3d])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-kvs-[0-9]+",listener="dynamodb",method="POST",le="0.128"}[3d])) >= 10
+      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-kvs-[0-9]+",listener="dynamodb",method="POST"}[3d])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-kvs-[0-9]+",listener="dynamodb",method="POST",le="0.128"}[3d])) >= 10)
     labels:
       class: dynamodb
       kind: KvStore
       name: demo
       namespace: default
       objective: latency
+      resource: KvStore default/demo
       severity: ticket
-      window: 3d
     annotations:
       runbook: docs/runbooks/QuorateRequestsSlow.md
       summary: "KvStore default/demo: too many dynamodb requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - record: quorate:budget_left:ratio
-    expr: >-
-      1 -
-      (sum_over_time(quorate:failures:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[30d]) /
-      (sum_over_time(quorate:requests:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[30d]) > 0) or 0 * quorate:requests:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}) / 0.001
+    expr: |-
+      1 - (clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[30d]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[30d]) > 0) or 0 * quorate:requests:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[30d]) / count_over_time(quorate:failures:rate5m{class="read",kind="KvStore",name="demo",namespace="default",objective="availability"}[30d]))), 1)) / 0.001
     labels:
       class: read
       kind: KvStore
@@ -1083,10 +1086,9 @@ groups:
       namespace: default
       objective: latency
   - record: quorate:budget_left:ratio
-    expr: >-
-      1 -
-      (sum_over_time(quorate:failures:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[30d]) /
-      (sum_over_time(quorate:requests:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[30d]) > 0) or 0 * quorate:requests:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}) / 0.001
+    expr: |-
+      1 - (clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[30d]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[30d]) > 0) or 0 * quorate:requests:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[30d]) / count_over_time(quorate:failures:rate5m{class="write",kind="KvStore",name="demo",namespace="default",objective="availability"}[30d]))), 1)) / 0.001
     labels:
       class: write
       kind: KvStore
@@ -1105,10 +1107,9 @@ groups:
       namespace: default
       objective: latency
   - record: quorate:budget_left:ratio
-    expr: >-
-      1 -
-      (sum_over_time(quorate:failures:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[30d]) /
-      (sum_over_time(quorate:requests:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[30d]) > 0) or 0 * quorate:requests:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}) / 0.001
+    expr: |-
+      1 - (clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[30d]) / (sum_over_time(quorate:requests:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[30d]) > 0) or 0 * quorate:requests:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[30d]) / count_over_time(quorate:failures:rate5m{class="dynamodb",kind="KvStore",name="demo",namespace="default",objective="availability"}[30d]))), 1)) / 0.001
     labels:
       class: dynamodb
       kind: KvStore

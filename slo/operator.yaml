@@ -11,6 +11,7 @@ groups:
       kind: Operator
       name: quorate-operator
       namespace: quorate-system
+      resource: Operator quorate-system/quorate-operator
       severity: ticket
     annotations:
       runbook: docs/runbooks/QuorateOperatorGone.md
@@ -23,14 +24,66 @@ groups:
       kind: Operator
       name: quorate-operator
       namespace: quorate-system
+      resource: Operator quorate-system/quorate-operator
       severity: ticket
     annotations:
       runbook: docs/runbooks/QuorateOperatorFails.md
       summary: "Operator quorate-system/quorate-operator: reconciles have been failing for 15 minutes. Check the operator's log and the resources' conditions"
+  - alert: QuorateDown
+    expr: |-
+      max by (resource) (quorate_operator_resource_availability{namespace="quorate-system",pod=~"quorate-operator-.+",state="Down"}
+      or (ALERTS{kind="Operator",name="quorate-operator",namespace="quorate-system",alertstate="firing",alertname="QuorateDown"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{namespace="quorate-system",pod=~"quorate-operator-.+"}[10m])
+        unless on(resource) quorate_operator_resource_availability{namespace="quorate-system",pod=~"quorate-operator-.+"}))
+      unless on(resource) last_over_time(quorate:down:bool[5m])
+    for: 30s
+    labels:
+      kind: Operator
+      name: quorate-operator
+      namespace: quorate-system
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateDown.md
+      summary: "{{ $labels.resource }}: no pod is ready to serve clients{{ range printf \"max by (reason) (quorate_operator_resource_availability{resource='%s',reason!='',state='Down'})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
+  - alert: QuorateDataReset
+    expr: |-
+      max by (resource) (quorate_operator_resource_data_reset{namespace="quorate-system",pod=~"quorate-operator-.+"}
+      or (ALERTS{kind="Operator",name="quorate-operator",namespace="quorate-system",alertstate="firing",alertname="QuorateDataReset"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{namespace="quorate-system",pod=~"quorate-operator-.+"}[10m])
+        unless on(resource) quorate_operator_resource_availability{namespace="quorate-system",pod=~"quorate-operator-.+"}))
+      unless on(resource) last_over_time(quorate:down:bool[5m])
+    for: 30s
+    labels:
+      kind: Operator
+      name: quorate-operator
+      namespace: quorate-system
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateDataReset.md
+      summary: "{{ $labels.resource }}: stored data was lost. Restore a backup, or accept the loss{{ range printf \"max by (reason) (quorate_operator_resource_data_reset{resource='%s',reason!=''})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
+  - alert: QuorateDegraded
+    expr: |-
+      max by (resource) (quorate_operator_resource_condition{namespace="quorate-system",pod=~"quorate-operator-.+",type="Degraded",status="True",reason!~"DataReset|RolledBack"}
+      or (ALERTS{kind="Operator",name="quorate-operator",namespace="quorate-system",alertstate="firing",alertname="QuorateDegraded"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{namespace="quorate-system",pod=~"quorate-operator-.+"}[10m])
+        unless on(resource) quorate_operator_resource_availability{namespace="quorate-system",pod=~"quorate-operator-.+"}))
+      unless on(resource) last_over_time(quorate:down:bool[5m])
+    for: 15m
+    labels:
+      kind: Operator
+      name: quorate-operator
+      namespace: quorate-system
+      severity: ticket
+    annotations:
+      runbook: docs/runbooks/QuorateDegraded.md
+      summary: "{{ $labels.resource }}: it has been Degraded for 15 minutes{{ range printf \"max by (reason) (quorate_operator_resource_condition{resource='%s',reason!='',type='Degraded',status='True',reason!~'DataReset|RolledBack'})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
   - alert: QuorateRolloutAsks
-    expr: >-
-      max by (resource)
-      (quorate_operator_rollout_asks{namespace="quorate-system",pod=~"quorate-operator-.+"}) > 0
+    expr: |-
+      max by (resource) (quorate_operator_rollout_asks{namespace="quorate-system",pod=~"quorate-operator-.+"}
+      or (ALERTS{kind="Operator",name="quorate-operator",namespace="quorate-system",alertstate="firing",alertname="QuorateRolloutAsks"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{namespace="quorate-system",pod=~"quorate-operator-.+"}[10m])
+        unless on(resource) quorate_operator_resource_availability{namespace="quorate-system",pod=~"quorate-operator-.+"}))
+      unless on(resource) last_over_time(quorate:down:bool[5m])
     for: 1m
     labels:
       kind: Operator
@@ -39,4 +92,4 @@ groups:
       severity: ticket
     annotations:
       runbook: docs/runbooks/QuorateRolloutAsks.md
-      summary: "Operator quorate-system/quorate-operator: a rollout is paused, inconclusive or rolled back, and needs a decision. The resource label names it"
+      summary: "{{ $labels.resource }}: a rollout is paused, inconclusive or rolled back, and needs a decision{{ range printf \"max by (reason) (quorate_operator_rollout_asks{resource='%s',reason!=''})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"

@@ -159,9 +159,49 @@ groups:
       name: demo
       namespace: default
       objective: latency
+  - record: quorate:down:bool
+    expr: |-
+      max(quorate_operator_resource_availability{resource="RaftCluster default/demo",state="Down"})
+      or 0 * max(quorate_operator_resource_availability{resource="RaftCluster default/demo"})
+    labels:
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      resource: RaftCluster default/demo
+  - record: quorate:downtime:ratio5m
+    expr: |-
+      max(avg_over_time(quorate:down:bool{kind="RaftCluster",name="demo",namespace="default"}[5m]))
+      - (sum(quorate:failures:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0)) or vector(0)) > 0
+    labels:
+      class: read
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: availability
+  - record: quorate:downtime:ratio5m
+    expr: |-
+      max(avg_over_time(quorate:down:bool{kind="RaftCluster",name="demo",namespace="default"}[5m]))
+      - (sum(quorate:failures:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0)) or vector(0)) > 0
+    labels:
+      class: write
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: availability
+  - record: quorate:downtime:ratio5m
+    expr: |-
+      max(avg_over_time(quorate:down:bool{kind="RaftCluster",name="demo",namespace="default"}[5m]))
+      - (sum(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0)) or vector(0)) > 0
+    labels:
+      class: etcd
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: availability
   - record: quorate:failures:ratio5m
-    expr: >-
-      quorate:failures:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0)
+    expr: |-
+      clamp_max(sum(quorate:failures:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0)
+      or sum(quorate:downtime:ratio5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"})), 1)
     labels:
       class: read
       kind: RaftCluster
@@ -169,8 +209,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio30m
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30m]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30m]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30m]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30m]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30m]) / count_over_time(quorate:failures:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30m]))), 1)
     labels:
       class: read
       kind: RaftCluster
@@ -178,8 +219,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio1h
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1h]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1h]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1h]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1h]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1h]) / count_over_time(quorate:failures:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1h]))), 1)
     labels:
       class: read
       kind: RaftCluster
@@ -187,8 +229,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio6h
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[6h]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[6h]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[6h]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[6h]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[6h]) / count_over_time(quorate:failures:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[6h]))), 1)
     labels:
       class: read
       kind: RaftCluster
@@ -232,8 +275,9 @@ groups:
       namespace: default
       objective: latency
   - record: quorate:failures:ratio5m
-    expr: >-
-      quorate:failures:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0)
+    expr: |-
+      clamp_max(sum(quorate:failures:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0)
+      or sum(quorate:downtime:ratio5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"})), 1)
     labels:
       class: write
       kind: RaftCluster
@@ -241,8 +285,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio30m
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30m]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30m]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30m]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30m]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30m]) / count_over_time(quorate:failures:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30m]))), 1)
     labels:
       class: write
       kind: RaftCluster
@@ -250,8 +295,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio1h
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1h]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1h]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1h]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1h]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1h]) / count_over_time(quorate:failures:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1h]))), 1)
     labels:
       class: write
       kind: RaftCluster
@@ -259,8 +305,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio6h
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[6h]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[6h]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[6h]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[6h]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[6h]) / count_over_time(quorate:failures:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[6h]))), 1)
     labels:
       class: write
       kind: RaftCluster
@@ -304,8 +351,9 @@ groups:
       namespace: default
       objective: latency
   - record: quorate:failures:ratio5m
-    expr: >-
-      quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0)
+    expr: |-
+      clamp_max(sum(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0)
+      or sum(quorate:downtime:ratio5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"})), 1)
     labels:
       class: etcd
       kind: RaftCluster
@@ -313,8 +361,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio30m
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30m]) / (sum_over_time(quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30m]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30m]) / (sum_over_time(quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30m]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30m]) / count_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30m]))), 1)
     labels:
       class: etcd
       kind: RaftCluster
@@ -322,8 +371,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio1h
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1h]) / (sum_over_time(quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1h]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1h]) / (sum_over_time(quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1h]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1h]) / count_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1h]))), 1)
     labels:
       class: etcd
       kind: RaftCluster
@@ -331,8 +381,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio6h
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[6h]) / (sum_over_time(quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[6h]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[6h]) / (sum_over_time(quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[6h]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[6h]) / count_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[6h]))), 1)
     labels:
       class: etcd
       kind: RaftCluster
@@ -375,205 +426,16 @@ groups:
       name: demo
       namespace: default
       objective: latency
-  - alert: QuorateRequestsFail
-    expr: |-
-      quorate:failures:ratio1h{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.0144
-      and quorate:failures:ratio5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.0144
-      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"GET|HEAD",status="5xx"}[1h])) >= 10
-    labels:
-      class: read
-      kind: RaftCluster
-      name: demo
-      namespace: default
-      objective: availability
-      severity: page
-      window: 1h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsFail.md
-      summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
-  - alert: QuorateRequestsFail
-    expr: |-
-      quorate:failures:ratio6h{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.006
-      and quorate:failures:ratio30m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.006
-      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"GET|HEAD",status="5xx"}[6h])) >= 10
-    labels:
-      class: read
-      kind: RaftCluster
-      name: demo
-      namespace: default
-      objective: availability
-      severity: page
-      window: 6h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsFail.md
-      summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 5 days"
-  - alert: QuorateRequestsSlow
-    expr: |-
-      quorate:failures:ratio1h{class="read",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.144
-      and quorate:failures:ratio5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.144
-      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"GET|HEAD"}[1h])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"GET|HEAD",le="0.128"}[1h])) >= 10
-    labels:
-      class: read
-      kind: RaftCluster
-      name: demo
-      namespace: default
-      objective: latency
-      severity: page
-      window: 1h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsSlow.md
-      summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 50 hours"
-  - alert: QuorateRequestsSlow
-    expr: |-
-      quorate:failures:ratio6h{class="read",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.06
-      and quorate:failures:ratio30m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.06
-      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"GET|HEAD"}[6h])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"GET|HEAD",le="0.128"}[6h])) >= 10
-    labels:
-      class: read
-      kind: RaftCluster
-      name: demo
-      namespace: default
-      objective: latency
-      severity: page
-      window: 6h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsSlow.md
-      summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
-  - alert: QuorateRequestsFail
-    expr: |-
-      quorate:failures:ratio1h{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.0144
-      and quorate:failures:ratio5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.0144
-      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"PUT|POST|DELETE",status="5xx"}[1h])) >= 10
-    labels:
-      class: write
-      kind: RaftCluster
-      name: demo
-      namespace: default
-      objective: availability
-      severity: page
-      window: 1h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsFail.md
-      summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
-  - alert: QuorateRequestsFail
-    expr: |-
-      quorate:failures:ratio6h{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.006
-      and quorate:failures:ratio30m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.006
-      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"PUT|POST|DELETE",status="5xx"}[6h])) >= 10
-    labels:
-      class: write
-      kind: RaftCluster
-      name: demo
-      namespace: default
-      objective: availability
-      severity: page
-      window: 6h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsFail.md
-      summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 5 days"
-  - alert: QuorateRequestsSlow
-    expr: |-
-      quorate:failures:ratio1h{class="write",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.144
-      and quorate:failures:ratio5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.144
-      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"PUT|POST|DELETE"}[1h])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"PUT|POST|DELETE",le="0.128"}[1h])) >= 10
-    labels:
-      class: write
-      kind: RaftCluster
-      name: demo
-      namespace: default
-      objective: latency
-      severity: page
-      window: 1h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsSlow.md
-      summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 50 hours"
-  - alert: QuorateRequestsSlow
-    expr: |-
-      quorate:failures:ratio6h{class="write",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.06
-      and quorate:failures:ratio30m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.06
-      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"PUT|POST|DELETE"}[6h])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"PUT|POST|DELETE",le="0.128"}[6h])) >= 10
-    labels:
-      class: write
-      kind: RaftCluster
-      name: demo
-      namespace: default
-      objective: latency
-      severity: page
-      window: 6h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsSlow.md
-      summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
-  - alert: QuorateRequestsFail
-    expr: |-
-      quorate:failures:ratio1h{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.0144
-      and quorate:failures:ratio5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.0144
-      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST",status="5xx"}[1h])) >= 10
-    labels:
-      class: etcd
-      kind: RaftCluster
-      name: demo
-      namespace: default
-      objective: availability
-      severity: page
-      window: 1h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsFail.md
-      summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
-  - alert: QuorateRequestsFail
-    expr: |-
-      quorate:failures:ratio6h{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.006
-      and quorate:failures:ratio30m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.006
-      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST",status="5xx"}[6h])) >= 10
-    labels:
-      class: etcd
-      kind: RaftCluster
-      name: demo
-      namespace: default
-      objective: availability
-      severity: page
-      window: 6h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsFail.md
-      summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 5 days"
-  - alert: QuorateRequestsSlow
-    expr: |-
-      quorate:failures:ratio1h{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.144
-      and quorate:failures:ratio5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.144
-      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST"}[1h])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST",le="0.128"}[1h])) >= 10
-    labels:
-      class: etcd
-      kind: RaftCluster
-      name: demo
-      namespace: default
-      objective: latency
-      severity: page
-      window: 1h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsSlow.md
-      summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 50 hours"
-  - alert: QuorateRequestsSlow
-    expr: |-
-      quorate:failures:ratio6h{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.06
-      and quorate:failures:ratio30m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.06
-      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST"}[6h])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST",le="0.128"}[6h])) >= 10
-    labels:
-      class: etcd
-      kind: RaftCluster
-      name: demo
-      namespace: default
-      objective: latency
-      severity: page
-      window: 6h
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsSlow.md
-      summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
   - alert: QuorateUnseen
-    expr: absent(quorate_build_info{namespace="default",pod=~"demo-rcl-[0-9]+"})
+    expr: |-
+      absent(quorate_build_info{namespace="default",pod=~"demo-rcl-[0-9]+"})
+      unless on() last_over_time(quorate_operator_resource_availability{resource="RaftCluster default/demo",state=~"Starting|Restarting|Stopped"}[2m])
     for: 5m
     labels:
       kind: RaftCluster
       name: demo
       namespace: default
+      resource: RaftCluster default/demo
       severity: page
     annotations:
       runbook: docs/runbooks/QuorateUnseen.md
@@ -585,6 +447,7 @@ groups:
       kind: RaftCluster
       name: demo
       namespace: default
+      resource: RaftCluster default/demo
       severity: ticket
     annotations:
       runbook: docs/runbooks/QuorateMembersMissing.md
@@ -598,6 +461,7 @@ groups:
       kind: RaftCluster
       name: demo
       namespace: default
+      resource: RaftCluster default/demo
       severity: ticket
     annotations:
       runbook: docs/runbooks/QuorateUpgradeWaits.md
@@ -611,6 +475,7 @@ groups:
       kind: RaftCluster
       name: demo
       namespace: default
+      resource: RaftCluster default/demo
       severity: ticket
     annotations:
       runbook: docs/runbooks/QuorateRequestsRefused.md
@@ -625,30 +490,35 @@ groups:
       kind: RaftCluster
       name: demo
       namespace: default
+      resource: RaftCluster default/demo
       severity: ticket
     annotations:
       runbook: docs/runbooks/QuorateCertificateEnds.md
       summary: "RaftCluster default/demo: the TLS certificate of {{ $labels.pod }} expires soon and has not been renewed"
   - alert: QuorateClientsRefused
-    expr: >-
-      max by (pod)
-      (quorate_refusing{namespace="default",pod=~"demo-rcl-[0-9]+",cause="connection-limit"}) > 0
+    expr: |-
+      max by (pod) (quorate_refusing{namespace="default",pod=~"demo-rcl-[0-9]+",cause="connection-limit"}) > 0
+      unless on() last_over_time(quorate_operator_resource_availability{resource="RaftCluster default/demo",state=~"Starting|Restarting|Stopped"}[2m])
     for: 5m
     labels:
       kind: RaftCluster
       name: demo
       namespace: default
+      resource: RaftCluster default/demo
       severity: page
     annotations:
       runbook: docs/runbooks/QuorateClientsRefused.md
       summary: "RaftCluster default/demo: {{ $labels.pod }} is rejecting connections because a port has reached its limit"
   - alert: QuorateNoLeader
-    expr: sum(quorate_group_groups_led{namespace="default",pod=~"demo-rcl-[0-9]+"}) < 1
+    expr: |-
+      sum(quorate_group_groups_led{namespace="default",pod=~"demo-rcl-[0-9]+"}) < 1
+      unless on() last_over_time(quorate_operator_resource_availability{resource="RaftCluster default/demo",state=~"Starting|Restarting|Stopped"}[2m])
     for: 1m
     labels:
       kind: RaftCluster
       name: demo
       namespace: default
+      resource: RaftCluster default/demo
       severity: page
     annotations:
       runbook: docs/runbooks/QuorateNoLeader.md
@@ -662,6 +532,7 @@ groups:
       kind: RaftCluster
       name: demo
       namespace: default
+      resource: RaftCluster default/demo
       severity: ticket
     annotations:
       runbook: docs/runbooks/QuorateMemberLags.md
@@ -675,31 +546,35 @@ groups:
       kind: RaftCluster
       name: demo
       namespace: default
+      resource: RaftCluster default/demo
       severity: ticket
     annotations:
       runbook: docs/runbooks/QuorateDiskAils.md
       summary: "RaftCluster default/demo: the disk of {{ $labels.pod }} is degraded ({{ $labels.reason }}). Leadership moves to a healthy member if there is one"
   - alert: QuorateHashMismatch
-    expr: >-
+    expr: |-
       sum(quorate_raft_cluster_alarm{namespace="default",pod=~"demo-rcl-[0-9]+",alarm="corrupt"}) > 0
+      unless on() last_over_time(quorate_operator_resource_availability{resource="RaftCluster default/demo",state=~"Starting|Restarting|Stopped"}[2m])
     for: 1m
     labels:
       kind: RaftCluster
       name: demo
       namespace: default
+      resource: RaftCluster default/demo
       severity: page
     annotations:
       runbook: docs/runbooks/QuorateHashMismatch.md
       summary: "RaftCluster default/demo: the members hold different data, and no majority agrees"
   - alert: QuorateDiskFull
-    expr: >-
-      min by (pod)
-      (quorate_group_free_bytes{namespace="default",pod=~"demo-rcl-[0-9]+"}) < 603979776
+    expr: |-
+      min by (pod) (quorate_group_free_bytes{namespace="default",pod=~"demo-rcl-[0-9]+"}) < 603979776
+      unless on() last_over_time(quorate_operator_resource_availability{resource="RaftCluster default/demo",state=~"Starting|Restarting|Stopped"}[2m])
     for: 1m
     labels:
       kind: RaftCluster
       name: demo
       namespace: default
+      resource: RaftCluster default/demo
       severity: page
     annotations:
       runbook: docs/runbooks/QuorateDiskFull.md
@@ -713,16 +588,216 @@ groups:
       kind: RaftCluster
       name: demo
       namespace: default
+      resource: RaftCluster default/demo
       severity: ticket
     annotations:
       runbook: docs/runbooks/QuorateDiskFills.md
       summary: "RaftCluster default/demo: the volume of {{ $labels.pod }} is predicted to fill up within four days"
+  - alert: QuorateDown
+    expr: |-
+      max by (resource) (quorate_operator_resource_availability{resource="RaftCluster default/demo",state="Down"}
+      or (ALERTS{kind="RaftCluster",name="demo",namespace="default",alertstate="firing",alertname="QuorateDown"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{resource="RaftCluster default/demo"}[10m])
+        unless on(resource) quorate_operator_resource_availability{resource="RaftCluster default/demo"}))
+    for: 30s
+    labels:
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateDown.md
+      summary: "{{ $labels.resource }}: no pod is ready to serve clients{{ range printf \"max by (reason) (quorate_operator_resource_availability{resource='%s',reason!='',state='Down'})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
+  - alert: QuorateDataReset
+    expr: |-
+      max by (resource) (quorate_operator_resource_data_reset{resource="RaftCluster default/demo"}
+      or (ALERTS{kind="RaftCluster",name="demo",namespace="default",alertstate="firing",alertname="QuorateDataReset"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{resource="RaftCluster default/demo"}[10m])
+        unless on(resource) quorate_operator_resource_availability{resource="RaftCluster default/demo"}))
+    for: 30s
+    labels:
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateDataReset.md
+      summary: "{{ $labels.resource }}: stored data was lost. Restore a backup, or accept the loss{{ range printf \"max by (reason) (quorate_operator_resource_data_reset{resource='%s',reason!=''})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
+  - alert: QuorateDegraded
+    expr: |-
+      max by (resource) (quorate_operator_resource_condition{resource="RaftCluster default/demo",type="Degraded",status="True",reason!~"DataReset|RolledBack"}
+      or (ALERTS{kind="RaftCluster",name="demo",namespace="default",alertstate="firing",alertname="QuorateDegraded"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{resource="RaftCluster default/demo"}[10m])
+        unless on(resource) quorate_operator_resource_availability{resource="RaftCluster default/demo"}))
+    for: 15m
+    labels:
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      severity: ticket
+    annotations:
+      runbook: docs/runbooks/QuorateDegraded.md
+      summary: "{{ $labels.resource }}: it has been Degraded for 15 minutes{{ range printf \"max by (reason) (quorate_operator_resource_condition{resource='%s',reason!='',type='Degraded',status='True',reason!~'DataReset|RolledBack'})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
+  - alert: QuorateRolloutAsks
+    expr: |-
+      max by (resource) (quorate_operator_rollout_asks{resource="RaftCluster default/demo"}
+      or (ALERTS{kind="RaftCluster",name="demo",namespace="default",alertstate="firing",alertname="QuorateRolloutAsks"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{resource="RaftCluster default/demo"}[10m])
+        unless on(resource) quorate_operator_resource_availability{resource="RaftCluster default/demo"}))
+    for: 1m
+    labels:
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      severity: ticket
+    annotations:
+      runbook: docs/runbooks/QuorateRolloutAsks.md
+      summary: "{{ $labels.resource }}: a rollout is paused, inconclusive or rolled back, and needs a decision{{ range printf \"max by (reason) (quorate_operator_rollout_asks{resource='%s',reason!=''})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
+  - alert: QuorateRequestsFail
+    expr: |-
+      ((quorate:failures:ratio1h{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.0144
+      and quorate:failures:ratio5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.0144
+      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"GET|HEAD",status="5xx"}[1h])) >= 10)
+      or (quorate:failures:ratio6h{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.006
+      and quorate:failures:ratio30m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.006
+      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"GET|HEAD",status="5xx"}[6h])) >= 10))
+      unless on() ((max_over_time(ALERTS{kind="RaftCluster",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[6m])
+        or on() (max_over_time(ALERTS{kind="RaftCluster",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[36m])
+          unless on() quorate:failures:ratio5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.006))
+        unless on() ALERTS{kind="RaftCluster",name="demo",namespace="default",alertstate="firing",severity="page",objective=""})
+    labels:
+      class: read
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: availability
+      resource: RaftCluster default/demo
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateRequestsFail.md
+      summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 5 days"
+  - alert: QuorateRequestsSlow
+    expr: |-
+      ((quorate:failures:ratio1h{class="read",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.144
+      and quorate:failures:ratio5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.144
+      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"GET|HEAD"}[1h])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"GET|HEAD",le="0.128"}[1h])) >= 10)
+      or (quorate:failures:ratio6h{class="read",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.06
+      and quorate:failures:ratio30m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.06
+      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"GET|HEAD"}[6h])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"GET|HEAD",le="0.128"}[6h])) >= 10))
+      unless on() ((max_over_time(ALERTS{kind="RaftCluster",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[6m])
+        or on() (max_over_time(ALERTS{kind="RaftCluster",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[36m])
+          unless on() quorate:failures:ratio5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.06))
+        unless on() ALERTS{kind="RaftCluster",name="demo",namespace="default",alertstate="firing",severity="page",objective=""})
+    labels:
+      class: read
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: latency
+      resource: RaftCluster default/demo
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateRequestsSlow.md
+      summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
+  - alert: QuorateRequestsFail
+    expr: |-
+      ((quorate:failures:ratio1h{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.0144
+      and quorate:failures:ratio5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.0144
+      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"PUT|POST|DELETE",status="5xx"}[1h])) >= 10)
+      or (quorate:failures:ratio6h{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.006
+      and quorate:failures:ratio30m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.006
+      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"PUT|POST|DELETE",status="5xx"}[6h])) >= 10))
+      unless on() ((max_over_time(ALERTS{kind="RaftCluster",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[6m])
+        or on() (max_over_time(ALERTS{kind="RaftCluster",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[36m])
+          unless on() quorate:failures:ratio5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.006))
+        unless on() ALERTS{kind="RaftCluster",name="demo",namespace="default",alertstate="firing",severity="page",objective=""})
+    labels:
+      class: write
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: availability
+      resource: RaftCluster default/demo
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateRequestsFail.md
+      summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 5 days"
+  - alert: QuorateRequestsSlow
+    expr: |-
+      ((quorate:failures:ratio1h{class="write",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.144
+      and quorate:failures:ratio5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.144
+      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"PUT|POST|DELETE"}[1h])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"PUT|POST|DELETE",le="0.128"}[1h])) >= 10)
+      or (quorate:failures:ratio6h{class="write",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.06
+      and quorate:failures:ratio30m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.06
+      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"PUT|POST|DELETE"}[6h])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"PUT|POST|DELETE",le="0.128"}[6h])) >= 10))
+      unless on() ((max_over_time(ALERTS{kind="RaftCluster",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[6m])
+        or on() (max_over_time(ALERTS{kind="RaftCluster",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[36m])
+          unless on() quorate:failures:ratio5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.06))
+        unless on() ALERTS{kind="RaftCluster",name="demo",namespace="default",alertstate="firing",severity="page",objective=""})
+    labels:
+      class: write
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: latency
+      resource: RaftCluster default/demo
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateRequestsSlow.md
+      summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
+  - alert: QuorateRequestsFail
+    expr: |-
+      ((quorate:failures:ratio1h{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.0144
+      and quorate:failures:ratio5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.0144
+      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST",status="5xx"}[1h])) >= 10)
+      or (quorate:failures:ratio6h{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.006
+      and quorate:failures:ratio30m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.006
+      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST",status="5xx"}[6h])) >= 10))
+      unless on() ((max_over_time(ALERTS{kind="RaftCluster",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[6m])
+        or on() (max_over_time(ALERTS{kind="RaftCluster",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[36m])
+          unless on() quorate:failures:ratio5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.006))
+        unless on() ALERTS{kind="RaftCluster",name="demo",namespace="default",alertstate="firing",severity="page",objective=""})
+    labels:
+      class: etcd
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: availability
+      resource: RaftCluster default/demo
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateRequestsFail.md
+      summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 5 days"
+  - alert: QuorateRequestsSlow
+    expr: |-
+      ((quorate:failures:ratio1h{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.144
+      and quorate:failures:ratio5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.144
+      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST"}[1h])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST",le="0.128"}[1h])) >= 10)
+      or (quorate:failures:ratio6h{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.06
+      and quorate:failures:ratio30m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.06
+      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST"}[6h])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST",le="0.128"}[6h])) >= 10))
+      unless on() ((max_over_time(ALERTS{kind="RaftCluster",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[6m])
+        or on() (max_over_time(ALERTS{kind="RaftCluster",name="demo",namespace="default",alertstate="firing",severity="page",objective=""}[36m])
+          unless on() quorate:failures:ratio5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.06))
+        unless on() ALERTS{kind="RaftCluster",name="demo",namespace="default",alertstate="firing",severity="page",objective=""})
+    labels:
+      class: etcd
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: latency
+      resource: RaftCluster default/demo
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateRequestsSlow.md
+      summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
 - name: RaftCluster default/demo, days
   interval: 4m
   rules:
   - record: quorate:failures:ratio2h
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[2h]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[2h]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[2h]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[2h]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[2h]) / count_over_time(quorate:failures:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[2h]))), 1)
     labels:
       class: read
       kind: RaftCluster
@@ -730,8 +805,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio1d
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1d]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1d]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1d]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1d]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1d]) / count_over_time(quorate:failures:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1d]))), 1)
     labels:
       class: read
       kind: RaftCluster
@@ -739,8 +815,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio3d
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[3d]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[3d]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[3d]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[3d]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[3d]) / count_over_time(quorate:failures:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[3d]))), 1)
     labels:
       class: read
       kind: RaftCluster
@@ -775,8 +852,9 @@ groups:
       namespace: default
       objective: latency
   - record: quorate:failures:ratio2h
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[2h]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[2h]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[2h]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[2h]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[2h]) / count_over_time(quorate:failures:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[2h]))), 1)
     labels:
       class: write
       kind: RaftCluster
@@ -784,8 +862,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio1d
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1d]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1d]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1d]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1d]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1d]) / count_over_time(quorate:failures:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1d]))), 1)
     labels:
       class: write
       kind: RaftCluster
@@ -793,8 +872,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio3d
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[3d]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[3d]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[3d]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[3d]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[3d]) / count_over_time(quorate:failures:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[3d]))), 1)
     labels:
       class: write
       kind: RaftCluster
@@ -829,8 +909,9 @@ groups:
       namespace: default
       objective: latency
   - record: quorate:failures:ratio2h
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[2h]) / (sum_over_time(quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[2h]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[2h]) / (sum_over_time(quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[2h]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[2h]) / count_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[2h]))), 1)
     labels:
       class: etcd
       kind: RaftCluster
@@ -838,8 +919,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio1d
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1d]) / (sum_over_time(quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1d]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1d]) / (sum_over_time(quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1d]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1d]) / count_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1d]))), 1)
     labels:
       class: etcd
       kind: RaftCluster
@@ -847,8 +929,9 @@ groups:
       namespace: default
       objective: availability
   - record: quorate:failures:ratio3d
-    expr: >-
-      sum_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[3d]) / (sum_over_time(quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[3d]) > 0)
+    expr: |-
+      clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[3d]) / (sum_over_time(quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[3d]) > 0)
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[3d]) / count_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[3d]))), 1)
     labels:
       class: etcd
       kind: RaftCluster
@@ -884,201 +967,122 @@ groups:
       objective: latency
   - alert: QuorateRequestsFail
     expr: |-
-      quorate:failures:ratio1d{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.003
+      (quorate:failures:ratio1d{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.003
       and quorate:failures:ratio2h{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.003
-      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"GET|HEAD",status="5xx"}[1d])) >= 10
-    labels:
-      class: read
-      kind: RaftCluster
-      name: demo
-      namespace: default
-      objective: availability
-      severity: ticket
-      window: 1d
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsFail.md
-      summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 10 days"
-  - alert: QuorateRequestsFail
-    expr: |-
-      quorate:failures:ratio3d{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.001
+      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"GET|HEAD",status="5xx"}[1d])) >= 10)
+      or (quorate:failures:ratio3d{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.001
       and quorate:failures:ratio6h{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.001
-      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"GET|HEAD",status="5xx"}[3d])) >= 10
+      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"GET|HEAD",status="5xx"}[3d])) >= 10)
     labels:
       class: read
       kind: RaftCluster
       name: demo
       namespace: default
       objective: availability
+      resource: RaftCluster default/demo
       severity: ticket
-      window: 3d
     annotations:
       runbook: docs/runbooks/QuorateRequestsFail.md
       summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - alert: QuorateRequestsSlow
     expr: |-
-      quorate:failures:ratio1d{class="read",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.03
+      (quorate:failures:ratio1d{class="read",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.03
       and quorate:failures:ratio2h{class="read",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.03
-      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"GET|HEAD"}[1d])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"GET|HEAD",le="0.128"}[1d])) >= 10
-    labels:
-      class: read
-      kind: RaftCluster
-      name: demo
-      namespace: default
-      objective: latency
-      severity: ticket
-      window: 1d
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsSlow.md
-      summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
-  - alert: QuorateRequestsSlow
-    expr: |-
-      quorate:failures:ratio3d{class="read",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.01
+      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"GET|HEAD"}[1d])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"GET|HEAD",le="0.128"}[1d])) >= 10)
+      or (quorate:failures:ratio3d{class="read",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.01
       and quorate:failures:ratio6h{class="read",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.01
-      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"GET|HEAD"}[3d])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"GET|HEAD",le="0.128"}[3d])) >= 10
+      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"GET|HEAD"}[3d])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"GET|HEAD",le="0.128"}[3d])) >= 10)
     labels:
       class: read
       kind: RaftCluster
       name: demo
       namespace: default
       objective: latency
+      resource: RaftCluster default/demo
       severity: ticket
-      window: 3d
     annotations:
       runbook: docs/runbooks/QuorateRequestsSlow.md
       summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - alert: QuorateRequestsFail
     expr: |-
-      quorate:failures:ratio1d{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.003
+      (quorate:failures:ratio1d{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.003
       and quorate:failures:ratio2h{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.003
-      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"PUT|POST|DELETE",status="5xx"}[1d])) >= 10
-    labels:
-      class: write
-      kind: RaftCluster
-      name: demo
-      namespace: default
-      objective: availability
-      severity: ticket
-      window: 1d
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsFail.md
-      summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 10 days"
-  - alert: QuorateRequestsFail
-    expr: |-
-      quorate:failures:ratio3d{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.001
+      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"PUT|POST|DELETE",status="5xx"}[1d])) >= 10)
+      or (quorate:failures:ratio3d{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.001
       and quorate:failures:ratio6h{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.001
-      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"PUT|POST|DELETE",status="5xx"}[3d])) >= 10
+      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"PUT|POST|DELETE",status="5xx"}[3d])) >= 10)
     labels:
       class: write
       kind: RaftCluster
       name: demo
       namespace: default
       objective: availability
+      resource: RaftCluster default/demo
       severity: ticket
-      window: 3d
     annotations:
       runbook: docs/runbooks/QuorateRequestsFail.md
       summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - alert: QuorateRequestsSlow
     expr: |-
-      quorate:failures:ratio1d{class="write",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.03
+      (quorate:failures:ratio1d{class="write",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.03
       and quorate:failures:ratio2h{class="write",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.03
-      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"PUT|POST|DELETE"}[1d])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"PUT|POST|DELETE",le="0.128"}[1d])) >= 10
-    labels:
-      class: write
-      kind: RaftCluster
-      name: demo
-      namespace: default
-      objective: latency
-      severity: ticket
-      window: 1d
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsSlow.md
-      summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
-  - alert: QuorateRequestsSlow
-    expr: |-
-      quorate:failures:ratio3d{class="write",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.01
+      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"PUT|POST|DELETE"}[1d])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"PUT|POST|DELETE",le="0.128"}[1d])) >= 10)
+      or (quorate:failures:ratio3d{class="write",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.01
       and quorate:failures:ratio6h{class="write",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.01
-      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"PUT|POST|DELETE"}[3d])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"PUT|POST|DELETE",le="0.128"}[3d])) >= 10
+      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"PUT|POST|DELETE"}[3d])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rcl-[0-9]+",listener="client",method=~"PUT|POST|DELETE",le="0.128"}[3d])) >= 10)
     labels:
       class: write
       kind: RaftCluster
       name: demo
       namespace: default
       objective: latency
+      resource: RaftCluster default/demo
       severity: ticket
-      window: 3d
     annotations:
       runbook: docs/runbooks/QuorateRequestsSlow.md
       summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - alert: QuorateRequestsFail
     expr: |-
-      quorate:failures:ratio1d{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.003
+      (quorate:failures:ratio1d{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.003
       and quorate:failures:ratio2h{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.003
-      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST",status="5xx"}[1d])) >= 10
-    labels:
-      class: etcd
-      kind: RaftCluster
-      name: demo
-      namespace: default
-      objective: availability
-      severity: ticket
-      window: 1d
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsFail.md
-      summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 10 days"
-  - alert: QuorateRequestsFail
-    expr: |-
-      quorate:failures:ratio3d{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.001
+      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST",status="5xx"}[1d])) >= 10)
+      or (quorate:failures:ratio3d{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.001
       and quorate:failures:ratio6h{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.001
-      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST",status="5xx"}[3d])) >= 10
+      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST",status="5xx"}[3d])) >= 10)
     labels:
       class: etcd
       kind: RaftCluster
       name: demo
       namespace: default
       objective: availability
+      resource: RaftCluster default/demo
       severity: ticket
-      window: 3d
     annotations:
       runbook: docs/runbooks/QuorateRequestsFail.md
       summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - alert: QuorateRequestsSlow
     expr: |-
-      quorate:failures:ratio1d{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.03
+      (quorate:failures:ratio1d{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.03
       and quorate:failures:ratio2h{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.03
-      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST"}[1d])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST",le="0.128"}[1d])) >= 10
-    labels:
-      class: etcd
-      kind: RaftCluster
-      name: demo
-      namespace: default
-      objective: latency
-      severity: ticket
-      window: 1d
-    annotations:
-      runbook: docs/runbooks/QuorateRequestsSlow.md
-      summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
-  - alert: QuorateRequestsSlow
-    expr: |-
-      quorate:failures:ratio3d{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.01
+      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST"}[1d])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST",le="0.128"}[1d])) >= 10)
+      or (quorate:failures:ratio3d{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.01
       and quorate:failures:ratio6h{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.01
-      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST"}[3d])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST",le="0.128"}[3d])) >= 10
+      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST"}[3d])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST",le="0.128"}[3d])) >= 10)
     labels:
       class: etcd
       kind: RaftCluster
       name: demo
       namespace: default
       objective: latency
+      resource: RaftCluster default/demo
       severity: ticket
-      window: 3d
     annotations:
       runbook: docs/runbooks/QuorateRequestsSlow.md
       summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - record: quorate:budget_left:ratio
-    expr: >-
-      1 -
-      (sum_over_time(quorate:failures:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30d]) /
-      (sum_over_time(quorate:requests:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30d]) > 0) or 0 * quorate:requests:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}) / 0.001
+    expr: |-
+      1 - (clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30d]) / (sum_over_time(quorate:requests:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30d]) > 0) or 0 * quorate:requests:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30d]) / count_over_time(quorate:failures:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30d]))), 1)) / 0.001
     labels:
       class: read
       kind: RaftCluster
@@ -1097,10 +1101,9 @@ groups:
       namespace: default
       objective: latency
   - record: quorate:budget_left:ratio
-    expr: >-
-      1 -
-      (sum_over_time(quorate:failures:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30d]) /
-      (sum_over_time(quorate:requests:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30d]) > 0) or 0 * quorate:requests:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}) / 0.001
+    expr: |-
+      1 - (clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30d]) / (sum_over_time(quorate:requests:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30d]) > 0) or 0 * quorate:requests:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30d]) / count_over_time(quorate:failures:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30d]))), 1)) / 0.001
     labels:
       class: write
       kind: RaftCluster
@@ -1119,10 +1122,9 @@ groups:
       namespace: default
       objective: latency
   - record: quorate:budget_left:ratio
-    expr: >-
-      1 -
-      (sum_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30d]) /
-      (sum_over_time(quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30d]) > 0) or 0 * quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}) / 0.001
+    expr: |-
+      1 - (clamp_max(sum(sum_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30d]) / (sum_over_time(quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30d]) > 0) or 0 * quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}
+      or sum(sum_over_time(quorate:downtime:ratio5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30d]) / count_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30d]))), 1)) / 0.001
     labels:
       class: etcd
       kind: RaftCluster

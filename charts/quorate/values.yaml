@@ -95,10 +95,11 @@ networkPolicy:
   egress: []
   restrictEgress: false
 
-# For the Prometheus operator: the metrics of the operator and of all members, and the operator's alerts. The labels also go on every PrometheusRule.
+# For the Prometheus operator: the metrics of the operator and of all members, and the operator's alerts. The labels also go on every PrometheusRule. If Prometheus ignores namespace selectors, as on OpenShift, list the namespaces of your resources: each gets its own PodMonitor.
 podMonitor:
   enabled: false
   labels: {}
+  namespaces: []
 
 # Lets the operator run applications. It then may also write Deployments, autoscalers, Ingresses, HTTPRoutes, ServiceMonitors and Argo Rollouts. `authorRole` adds what an author needs to Kubernetes' roles `edit` and `admin`.
 webApps:

@@ -26,7 +26,7 @@
 {{- if not (hasKey .Values "podSecurityContext") }}{{ $_ := set .Values "podSecurityContext" (mustFromJson `{"runAsNonRoot":true,"seccompProfile":{"type":"RuntimeDefault"}}`) }}{{ end }}
 {{- if not (hasKey .Values "env") }}{{ $_ := set .Values "env" (mustFromJson `[]`) }}{{ end }}
 {{- if not (hasKey .Values "networkPolicy") }}{{ $_ := set .Values "networkPolicy" (mustFromJson `{"apiServer":{},"egress":[],"restrictEgress":false}`) }}{{ end }}
-{{- if not (hasKey .Values "podMonitor") }}{{ $_ := set .Values "podMonitor" (mustFromJson `{"enabled":false,"labels":{}}`) }}{{ end }}
+{{- if not (hasKey .Values "podMonitor") }}{{ $_ := set .Values "podMonitor" (mustFromJson `{"enabled":false,"labels":{},"namespaces":[]}`) }}{{ end }}
 {{- if not (hasKey .Values "webApps") }}{{ $_ := set .Values "webApps" (mustFromJson `{"authorRole":false,"enabled":false}`) }}{{ end }}
 {{- if not (hasKey .Values "guardrails") }}{{ $_ := set .Values "guardrails" (mustFromJson `{"action":"Deny","enabled":false,"engine":"ValidatingAdmissionPolicy","namespaceSelector":{},"skip":[]}`) }}{{ end }}
 {{- if not (hasKey .Values "dashboards") }}{{ $_ := set .Values "dashboards" false }}{{ end }}

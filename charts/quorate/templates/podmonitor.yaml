@@ -30,6 +30,36 @@ spec:
       - job-queue
       - kv-store
       - stream-processor
+{{- range without (.Values.podMonitor.namespaces | default list) .Release.Namespace }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  labels: {{ toJson $.Values.podMonitor.labels }}
+  name: quorate
+  namespace: {{ quote . }}
+spec:
+  podMetricsEndpoints:
+  - port: health
+    relabelings:
+    - sourceLabels:
+      - __meta_kubernetes_pod_label_controller_revision_hash
+      targetLabel: revision
+  selector:
+    matchExpressions:
+    - key: app.kubernetes.io/name
+      operator: In
+      values:
+      - quorate-operator
+      - raft-cluster
+      - cache
+      - rate-limiter
+      - commit-log
+      - geo-store
+      - job-queue
+      - kv-store
+      - stream-processor
+{{- end }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
@@ -56,6 +86,7 @@ spec:
         kind: Operator
         name: quorate-operator
         namespace: {{ quote .Release.Namespace }}
+        resource: Operator {{ .Release.Namespace }}/quorate-operator
         severity: ticket
     - alert: QuorateOperatorFails
       annotations:
@@ -71,6 +102,64 @@ spec:
         kind: Operator
         name: quorate-operator
         namespace: {{ quote .Release.Namespace }}
+        resource: Operator {{ .Release.Namespace }}/quorate-operator
+        severity: ticket
+    - alert: QuorateDown
+      annotations:
+        runbook: docs/runbooks/QuorateDown.md
+        {{- with .Values.runbookUrl }}
+        runbook_url: "{{ trimSuffix `/` . }}/QuorateDown.md"
+        {{- end }}
+        summary: "{{ `{{` }} $labels.resource }}: no pod is ready to serve clients{{ `{{` }} range printf \"max by (reason) (quorate_operator_resource_availability{resource='%s',reason!='',state='Down'})\" $labels.resource | query }} ({{ `{{` }} .Labels.reason }}){{ `{{` }} end }}"
+      expr: |-
+        max by (resource) (quorate_operator_resource_availability{namespace="{{ .Release.Namespace }}",pod=~"quorate-operator-.+",state="Down"}
+        or (ALERTS{kind="Operator",name="quorate-operator",namespace="{{ .Release.Namespace }}",alertstate="firing",alertname="QuorateDown"}
+          and on(resource) last_over_time(quorate_operator_resource_availability{namespace="{{ .Release.Namespace }}",pod=~"quorate-operator-.+"}[10m])
+          unless on(resource) quorate_operator_resource_availability{namespace="{{ .Release.Namespace }}",pod=~"quorate-operator-.+"}))
+        unless on(resource) last_over_time(quorate:down:bool[5m])
+      for: 30s
+      labels:
+        kind: Operator
+        name: quorate-operator
+        namespace: {{ quote .Release.Namespace }}
+        severity: page
+    - alert: QuorateDataReset
+      annotations:
+        runbook: docs/runbooks/QuorateDataReset.md
+        {{- with .Values.runbookUrl }}
+        runbook_url: "{{ trimSuffix `/` . }}/QuorateDataReset.md"
+        {{- end }}
+        summary: "{{ `{{` }} $labels.resource }}: stored data was lost. Restore a backup, or accept the loss{{ `{{` }} range printf \"max by (reason) (quorate_operator_resource_data_reset{resource='%s',reason!=''})\" $labels.resource | query }} ({{ `{{` }} .Labels.reason }}){{ `{{` }} end }}"
+      expr: |-
+        max by (resource) (quorate_operator_resource_data_reset{namespace="{{ .Release.Namespace }}",pod=~"quorate-operator-.+"}
+        or (ALERTS{kind="Operator",name="quorate-operator",namespace="{{ .Release.Namespace }}",alertstate="firing",alertname="QuorateDataReset"}
+          and on(resource) last_over_time(quorate_operator_resource_availability{namespace="{{ .Release.Namespace }}",pod=~"quorate-operator-.+"}[10m])
+          unless on(resource) quorate_operator_resource_availability{namespace="{{ .Release.Namespace }}",pod=~"quorate-operator-.+"}))
+        unless on(resource) last_over_time(quorate:down:bool[5m])
+      for: 30s
+      labels:
+        kind: Operator
+        name: quorate-operator
+        namespace: {{ quote .Release.Namespace }}
+        severity: page
+    - alert: QuorateDegraded
+      annotations:
+        runbook: docs/runbooks/QuorateDegraded.md
+        {{- with .Values.runbookUrl }}
+        runbook_url: "{{ trimSuffix `/` . }}/QuorateDegraded.md"
+        {{- end }}
+        summary: "{{ `{{` }} $labels.resource }}: it has been Degraded for 15 minutes{{ `{{` }} range printf \"max by (reason) (quorate_operator_resource_condition{resource='%s',reason!='',type='Degraded',status='True',reason!~'DataReset|RolledBack'})\" $labels.resource | query }} ({{ `{{` }} .Labels.reason }}){{ `{{` }} end }}"
+      expr: |-
+        max by (resource) (quorate_operator_resource_condition{namespace="{{ .Release.Namespace }}",pod=~"quorate-operator-.+",type="Degraded",status="True",reason!~"DataReset|RolledBack"}
+        or (ALERTS{kind="Operator",name="quorate-operator",namespace="{{ .Release.Namespace }}",alertstate="firing",alertname="QuorateDegraded"}
+          and on(resource) last_over_time(quorate_operator_resource_availability{namespace="{{ .Release.Namespace }}",pod=~"quorate-operator-.+"}[10m])
+          unless on(resource) quorate_operator_resource_availability{namespace="{{ .Release.Namespace }}",pod=~"quorate-operator-.+"}))
+        unless on(resource) last_over_time(quorate:down:bool[5m])
+      for: 15m
+      labels:
+        kind: Operator
+        name: quorate-operator
+        namespace: {{ quote .Release.Namespace }}
         severity: ticket
     - alert: QuorateRolloutAsks
       annotations:
@@ -78,10 +167,13 @@ spec:
         {{- with .Values.runbookUrl }}
         runbook_url: "{{ trimSuffix `/` . }}/QuorateRolloutAsks.md"
         {{- end }}
-        summary: "Operator {{ .Release.Namespace }}/quorate-operator: a rollout is paused, inconclusive or rolled back, and needs a decision. The resource label names it"
-      expr: >-
-        max by (resource)
-        (quorate_operator_rollout_asks{namespace="{{ .Release.Namespace }}",pod=~"quorate-operator-.+"}) > 0
+        summary: "{{ `{{` }} $labels.resource }}: a rollout is paused, inconclusive or rolled back, and needs a decision{{ `{{` }} range printf \"max by (reason) (quorate_operator_rollout_asks{resource='%s',reason!=''})\" $labels.resource | query }} ({{ `{{` }} .Labels.reason }}){{ `{{` }} end }}"
+      expr: |-
+        max by (resource) (quorate_operator_rollout_asks{namespace="{{ .Release.Namespace }}",pod=~"quorate-operator-.+"}
+        or (ALERTS{kind="Operator",name="quorate-operator",namespace="{{ .Release.Namespace }}",alertstate="firing",alertname="QuorateRolloutAsks"}
+          and on(resource) last_over_time(quorate_operator_resource_availability{namespace="{{ .Release.Namespace }}",pod=~"quorate-operator-.+"}[10m])
+          unless on(resource) quorate_operator_resource_availability{namespace="{{ .Release.Namespace }}",pod=~"quorate-operator-.+"}))
+        unless on(resource) last_over_time(quorate:down:bool[5m])
       for: 1m
       labels:
         kind: Operator
