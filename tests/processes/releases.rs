@@ -70,7 +70,8 @@ fn restart_raft_clusters_together(fixture: &Fixture) -> Result<()> {
     let state = folder.path().join("state");
     let image = part.restore_only(KIND, &state)?;
     let image = format!("--image={image}={}", variant("old").display());
-    part.verify_restart_together(&Up::start_secure(&quorate(), &state, &[&image])?)
+    let up = Up::start_secure(&quorate(), &state, &[&image])?;
+    part.verify_restart_together(&up, |kind| kind == KIND)
 }
 
 /// The same for every kind, with the real members of the last release that is too old to roll.
@@ -89,7 +90,7 @@ fn every_kind_of_an_older_release_restarts_together() -> Result<()> {
         part.verify_contents(&old)?;
         // Members outlive a killed `up`, and the next one adopts them.
         old.stop(Signal::KILL, DEADLINE)?;
-        part.verify_restart_together(&Up::start_secure(&quorate(), &state, &[])?)
+        part.verify_restart_together(&Up::start_secure(&quorate(), &state, &[])?, |_| true)
             .with_context(|| part.folder().display().to_string())?;
     }
     Ok(())

@@ -206,16 +206,16 @@ impl Fixture {
         Ok(())
     }
 
-    /// Checks the upgrade of members that are too old to roll, which `up` runs for every resource
-    /// of this fixture that it has. They must restart together, and only with consent.
+    /// Checks the upgrade of members that are too old to roll, which `up` runs for the resources
+    /// of the selected kinds. They must restart together, and only with consent.
     ///
     /// # Errors
     /// When a step does not end as it should, or names the first difference in the data.
-    pub fn verify_restart_together(&self, up: &Up) -> Result<()> {
+    pub fn verify_restart_together(&self, up: &Up, is_selected: fn(&str) -> bool) -> Result<()> {
         let expected = self.expected()?;
         let mut cases = cases_in(&expected["resources"])?;
-        cases.retain(|case| up.get(case.kind, case.name).is_ok());
-        ensure!(!cases.is_empty(), "none of its resources exists");
+        cases.retain(|case| is_selected(case.kind));
+        ensure!(!cases.is_empty(), "the fixture has no such resource");
         restart_together::run(up, &cases)?;
         for case in &cases {
             let key = case.key();
