@@ -33,6 +33,8 @@ pub struct Key {
     /// The path and type of each field. The fields of a JSON register share their path.
     fields: Vec<(Vec<Bytes>, DataType)>,
     has_removals: bool,
+    /// Whether only its fields are deleted, and never the whole key.
+    keeps_head: bool,
     has_expiry: bool,
     /// The tags that are not yet written, in random order.
     unused: Vec<Tag>,
@@ -42,8 +44,9 @@ pub struct Key {
 }
 
 impl Key {
-    /// Draws a key's type and the operations that it allows.
-    pub fn draw(number: usize, rng: &mut Rng) -> Self {
+    /// Draws a key's type and the operations that it allows. With `hides_deletes`, a deletion hides
+    /// even a small key instead of removing it at once.
+    pub fn draw(number: usize, hides_deletes: bool, rng: &mut Rng) -> Self {
         let mut fields = Vec::new();
         if rng.u8(..4) == 0 {
             for field in 0..3 {
@@ -59,7 +62,13 @@ impl Key {
         let mut unused: Vec<_> = (0..MAX_INCREMENTS).collect();
         rng.shuffle(&mut unused);
         unused.truncate(rng.usize(4..=unused.len()));
+        // As the manual says, a counter in a hidden map keeps the earlier increments of a member
+        // that increments it concurrently. The checker has no such case.
+        let is_counter_field = |(path, data_type): &(Vec<Bytes>, DataType)| {
+            !path.is_empty() && matches!(data_type, GCounter | PnCounter)
+        };
         Key {
+            keeps_head: hides_deletes && fields.iter().any(is_counter_field),
             name: key_name("key", number),
             may_repeat: Tags::new(),
             fields,
@@ -97,7 +106,7 @@ impl Key {
                     Update::Remove([tag].into()),
                     step(path, Operation::Remove(vec![text(tag)])),
                 ),
-                (_, 1..) if !path.is_empty() => (
+                (_, roll) if !path.is_empty() && (roll > 0 || self.keeps_head) => (
                     Update::Delete(Some(field)),
                     step(&path[..rng.usize(1..=path.len())], Operation::Delete),
                 ),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use fastrand::Rng;
 use quorate_geo_store_core::causal::Actor;
 use quorate_geo_store_core::node::{Config, LEAVING_TIMEOUT, MemberId};
-use quorate_geo_store_core::replica::{Layout, ReplicaConfig};
+use quorate_geo_store_core::replica::{Layout, MAX_DELETED_BYTES, ReplicaConfig};
 use quorate_geo_store_core::write_back::Limits;
 
 use crate::harness::{DataShape, FaultMix, FaultRates, draw_run_length, draw_size};
@@ -31,6 +31,7 @@ pub struct Parameters {
     pub batch_bytes: usize,
     pub min_tombstone_run: usize,
     pub chunk_rows: usize,
+    pub max_deleted_bytes: usize,
     pub change_log_bytes: usize,
     pub maintenance_rows: usize,
     pub write_back: Limits,
@@ -113,6 +114,7 @@ impl Parameters {
             batch_bytes: 16 << 10,
             min_tombstone_run: draw_size(rng, 4),
             chunk_rows: draw_size(&mut Rng::with_seed(!rng.get_seed()), 1024),
+            max_deleted_bytes: MAX_DELETED_BYTES,
             change_log_bytes: 1 << Rng::with_seed(rng.get_seed() ^ 1).u32(6..20),
             maintenance_rows: 16 << 10,
             write_back: draw_write_back(&mut Rng::with_seed(rng.get_seed() ^ 2)),
@@ -190,6 +192,12 @@ impl Parameters {
         if rng.u8(..4) == 0 {
             drawn.verify_interval = Duration::from_millis(rng.u64(1000..4000));
         }
+        // A deleted collection is then hidden first, and removed in steps.
+        let limits_rng = &mut Rng::with_seed(rng.get_seed() ^ 3);
+        if limits_rng.u8(..3) == 0 {
+            drawn.max_deleted_bytes =
+                draw_size(limits_rng, 256) * if shape.is_large { 256 } else { 1 };
+        }
         let needs_transfers = drawn.transfer_rate.is_some();
         drawn.keeps_sessions = rng.u8(..8) == 0;
         if drawn.keeps_sessions {
@@ -219,6 +227,11 @@ impl Parameters {
     /// The longest time after which a member acts on a peer's silence.
     pub fn longest_timeout(&self) -> Time {
         ms(LEAVING_TIMEOUT.max(self.max_hint_age).as_millis() as u64)
+    }
+
+    /// Whether a deletion hides even a small key, which maintenance then removes.
+    pub fn hides_deletes(&self) -> bool {
+        self.max_deleted_bytes < MAX_DELETED_BYTES
     }
 
     /// The number of nodes.
@@ -263,6 +276,7 @@ impl Parameters {
                 idempotency_window_ms: 86_400_000,
                 min_tombstone_run: self.min_tombstone_run,
                 chunk_rows: self.chunk_rows,
+                max_deleted_bytes: self.max_deleted_bytes,
                 change_log_bytes: self.change_log_bytes,
             },
             request_timeout: self.request_timeout,

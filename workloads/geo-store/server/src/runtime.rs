@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::Context;
 use prometheus::IntGauge;
 use quorate_geo_store_core::node::{Config, Input};
-use quorate_geo_store_core::replica::{Layout, ReplicaConfig};
+use quorate_geo_store_core::replica::{Layout, MAX_DELETED_BYTES, ReplicaConfig};
 use quorate_geo_store_core::token::Tokens;
 use quorate_geo_store_core::write_back::WriteBackStore;
 use quorate_member_runtime::peer::PeerConfig;
@@ -224,6 +224,7 @@ pub fn node_config(settings: &MemberSettings) -> anyhow::Result<Config> {
             idempotency_window_ms: IDEMPOTENCY_WINDOW_MS,
             min_tombstone_run: MIN_TOMBSTONE_RUN,
             chunk_rows: CHUNK_ROWS,
+            max_deleted_bytes: MAX_DELETED_BYTES,
             change_log_bytes: usize::try_from(MemorySizes::of(settings).change_log_bytes)?,
         },
         request_timeout: Duration::from_millis(settings.request_timeout_ms),

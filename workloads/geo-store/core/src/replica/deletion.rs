@@ -15,12 +15,13 @@ use super::table::Record;
 use super::transaction::{DELTA_BYTES, Transaction};
 use crate::api::Error;
 
-/// The tombstones that the requests of one batch write for the children of deleted keys.
+/// A server's [`super::ReplicaConfig::max_deleted_bytes`].
 pub const MAX_DELETED_BYTES: usize = 4 << 20;
-/// What each further request may still write, because a small key is cheaper to delete than to hide.
-const MIN_DELETED_BYTES: usize = 16 << 10;
-/// Beyond this size of a batch's tombstones, even a small collection is only hidden.
-const MAX_SMALL_DELETED_BYTES: usize = 2 * MAX_DELETED_BYTES;
+/// Each further request may still write this fraction of it, because a small key is cheaper to
+/// delete than to hide. Beyond twice the limit, even a small collection is only hidden.
+const SMALL_KEY_DIVISOR: usize = 256;
+/// One step of maintenance writes this fraction of it.
+const STEP_DIVISOR: usize = 16;
 /// See [`super::Replica::set_max_removed_bytes`].
 pub const DEFAULT_MAX_REMOVED_BYTES: usize = 16 << 20;
 
@@ -59,9 +60,12 @@ impl<S: Read> Transaction<'_, S> {
     }
 
     fn delete_head(&mut self, record: Record) -> Result<(), StateError> {
-        let max_bytes = match self.table.deleted_bytes {
-            MAX_SMALL_DELETED_BYTES.. => 0,
-            deleted => MIN_DELETED_BYTES.max(MAX_DELETED_BYTES.saturating_sub(deleted)),
+        let limit = self.config.max_deleted_bytes;
+        let deleted = self.table.deleted_bytes;
+        let max_bytes = if deleted < 2 * limit {
+            limit.saturating_sub(deleted).max(limit / SMALL_KEY_DIVISOR)
+        } else {
+            0
         };
         let before = self.saved_bytes;
         let next = self.delete_descendants(&record, &Bytes::new(), &|_| true, max_bytes)?;
@@ -76,7 +80,8 @@ impl<S: Read> Transaction<'_, S> {
     /// some, and returns false.
     pub fn try_delete_matching(&mut self, matches: Matches<'_>) -> Result<bool, StateError> {
         let head = self.head().clone();
-        let next = self.delete_descendants(&head, &Bytes::new(), matches, MAX_DELETED_BYTES)?;
+        let next =
+            self.delete_descendants(&head, &Bytes::new(), matches, self.config.max_deleted_bytes)?;
         if next.is_none() {
             self.delete_row(head, matches)?;
         }
@@ -91,7 +96,8 @@ impl<S: Read> Transaction<'_, S> {
         matches: Matches<'_>,
     ) -> Result<Option<Bytes>, StateError> {
         let head = self.head().clone();
-        if let Some(next) = self.delete_descendants(&head, from, matches, DELTA_BYTES)? {
+        let max_bytes = self.config.max_deleted_bytes.div_ceil(STEP_DIVISOR);
+        if let Some(next) = self.delete_descendants(&head, from, matches, max_bytes)? {
             return Ok(Some(next));
         }
         // Entries may have arrived behind the earlier steps, and must not outlive their marker.

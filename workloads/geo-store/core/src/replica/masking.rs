@@ -102,8 +102,11 @@ impl<S: Read> Transaction<'_, S> {
         // The mask must not list the dot of the request's later writes.
         self.seal_at(0);
         let mut head = self.head().clone();
-        head.row
-            .remove(self.dot, |entry| entry.id.kind == Kind::Expiry);
+        // A counter may be large by its idempotency keys. Its totals need tombstones, because a
+        // concurrent increment would bring back a total that is only hidden.
+        head.row.remove(self.dot, |entry| {
+            entry.id.kind == Kind::Expiry || entry.id.kind.is_counter()
+        });
         self.hide(head, 0)
     }
 

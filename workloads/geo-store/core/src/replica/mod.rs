@@ -86,6 +86,7 @@ use self::buffer::WriteBuffer;
 pub use self::changes::Changes;
 pub(crate) use self::collections::{Collections, GROUP_REGISTERS, batches};
 pub(crate) use self::decimal::Decimal;
+pub use self::deletion::MAX_DELETED_BYTES;
 pub use self::entry::{Entry, EntryId};
 pub(crate) use self::key_access::KeyAccess;
 pub(crate) use self::key_hash::KeyHash;

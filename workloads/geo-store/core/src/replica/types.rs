@@ -45,6 +45,9 @@ pub struct ReplicaConfig {
     pub min_tombstone_run: usize,
     /// The rows that a move or a delete holds in decoded form at a time. Not zero.
     pub chunk_rows: usize,
+    /// The tombstones that the requests of one batch write for the children of deleted keys. The
+    /// rest is hidden, and deleted in steps. Not zero.
+    pub max_deleted_bytes: usize,
     /// The memory for the keys of recently written rows, over all partitions. Anti-entropy finds
     /// older changes by a scan.
     pub change_log_bytes: usize,

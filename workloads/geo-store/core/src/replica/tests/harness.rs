@@ -30,6 +30,7 @@ pub fn config(actor: Actor, layout: Layout) -> ReplicaConfig {
         // Every run is cached, so that the property tests cover the cache.
         min_tombstone_run: 1,
         chunk_rows: 1024,
+        max_deleted_bytes: crate::replica::MAX_DELETED_BYTES,
         change_log_bytes: 64 << 10,
     }
 }

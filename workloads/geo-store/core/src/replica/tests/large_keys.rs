@@ -70,6 +70,22 @@ fn a_large_key_is_gone_at_once_and_deleted_in_steps_and_a_concurrent_member_stay
 }
 
 #[test]
+fn a_counter_that_is_hidden_with_its_idempotency_keys_keeps_only_concurrent_increments() {
+    let [mut a, mut b] = members();
+    let increment = |by: i64| Operation::Increment {
+        data_type: None,
+        by,
+        idempotency_key: Some(by.to_string().into()),
+    };
+    b.run("k", increment(100));
+    sync(&mut a, &mut b);
+    a.replica.table.deleted_bytes = 2 * MAX_DELETED_BYTES;
+    a.run("k", Operation::Delete);
+    b.run("k", increment(1));
+    assert_eq!(synced(&mut a, &mut b, "k"), "1");
+}
+
+#[test]
 fn an_undone_deletion_of_a_large_key_leaves_its_order() {
     let [mut a, _] = large_set();
     let script = "redis.call('del','z')return(string.rep('x',9e6))";
