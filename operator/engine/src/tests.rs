@@ -157,7 +157,8 @@ impl AnyDesired for Deletes {
         Decision {
             wait_limit: quorate_plan::WaitLimit::Short,
             remaining_work: None,
-            health: Health::new(&[], None, now),
+            // This kind reads no stored conditions, from which `Health` takes the transition times.
+            health: Health::new(&[], None, Timestamp::UNIX_EPOCH),
             stage: None,
             actions: Vec::from_iter(is_due.then_some(action)),
             analysis: None,

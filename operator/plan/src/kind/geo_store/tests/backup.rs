@@ -228,7 +228,14 @@ fn an_invalid_resource_follows_its_last_applied_spec_even_if_that_was_never_read
     it.resource["spec"]["tls"]["altNames"] = json!(["?"]);
     let work = maintenance(&it).unwrap();
     assert_eq!(work.certificates[0], desired.certificates()[0]);
-    assert_eq!((work.actions.len(), work.config_maps.len()), (3, 2));
+    assert_eq!((work.actions.len(), work.config_maps.len()), (3, 0));
+    for object in &mut it.observed.objects {
+        if let Object::ConfigMap(map) = object {
+            let files = map.data.as_mut().unwrap();
+            *files.get_mut("backup.json").unwrap() = "outdated".into();
+        }
+    }
+    assert_eq!(maintenance(&it).unwrap().config_maps.len(), 2);
     it.resource["spec"]["paused"] = json!(true);
     assert!(maintenance(&it).is_none());
 }
