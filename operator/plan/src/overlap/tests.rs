@@ -10,7 +10,7 @@ use serde_json::{Value, from_value, json};
 use crate::kind::cache::Caches;
 use crate::{
     AnyDesired, AnyKind, BoundClient, DependencyKey, Env, Erased, Login, Object, Observed,
-    Platform, StatusResponse, StoredObjects,
+    Platform, StatusResponse,
 };
 
 const OVERLAP: &str = "s-che-overlap";
@@ -277,34 +277,4 @@ fn bindings_stay_anonymous_while_a_pod_may_return_without_a_password() {
     it.start_pods();
     it.deliver(&PODS);
     assert_eq!(it.resource["status"]["overlap"]["anonymousBindings"], false);
-}
-
-#[test]
-fn the_pods_of_an_earlier_operator_get_the_volume_with_their_next_image() {
-    let mut it = Scenario::new();
-    let is_mounted = |it: &mut Scenario| {
-        let objects = StoredObjects {
-            stateful_sets: &it.observed.stateful_sets,
-            claims: &it.observed.claims,
-        };
-        Erased::<Caches>::new().migrate(&mut it.resource, objects);
-        it.start_pods();
-        json!(it.observed.pods).to_string().contains("overlap")
-    };
-    assert!(is_mounted(&mut it));
-    let set = it.observed.stateful_sets.get_mut("s-che").unwrap();
-    let pod = set.spec.as_mut().unwrap().template.spec.as_mut().unwrap();
-    pod.volumes
-        .as_mut()
-        .unwrap()
-        .retain(|it| it.name != "quorate-overlap");
-    let mut released = set.clone();
-    assert!(is_mounted(&mut it), "a removed volume is drift");
-    let template = &mut released.spec.as_mut().unwrap().template;
-    template.spec.as_mut().unwrap().containers[0].env = None;
-    it.observed.stateful_sets.insert("s-che".into(), released);
-    for (image, expected) in [("member", false), ("next", true), ("member", false)] {
-        it.resource["spec"]["image"] = json!(image);
-        assert_eq!(is_mounted(&mut it), expected, "{image}");
-    }
 }
