@@ -139,11 +139,13 @@ fn a_lookup_shows_the_open_windows() {
                 (0..4).for_each(|k| job.add("a", k, v * k, second));
             }
             job.advance(5000);
+            // The plan puts `FIRST_VALUE` before `SUM`.
+            let column = 1 + usize::from(sum.contains("FIRST_VALUE"));
             let sums: Vec<_> = job
                 .lookup(1)
                 .unwrap()
                 .iter()
-                .flat_map(|row| row[1].as_int())
+                .flat_map(|row| row[column].as_int())
                 .collect();
             assert_eq!(sums, expected, "{window} {sum}");
         }
