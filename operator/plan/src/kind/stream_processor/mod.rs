@@ -165,7 +165,12 @@ impl StatefulKind for StreamProcessors {
             binary: Self::BINARY,
             ports: PORTS.to_vec(),
             is_zone_aware: false,
-            environment: Vec::new(),
+            // Release 0.6.0 always drops them, and must start with this setting.
+            environment: Vec::from_iter(
+                valid
+                    .drops_late_rows
+                    .then(|| ("QUORATE_DROP_LATE_ROWS", "true".into())),
+            ),
             secrets: Vec::new(),
             config,
             live_file: None,
@@ -174,9 +179,6 @@ impl StatefulKind for StreamProcessors {
         };
         let program = with_password(program, valid.auth.as_ref());
         let mut pool = Pool::new(&valid.common, POOL, valid.replicas, program);
-        if valid.drops_late_rows {
-            pool.flags.push("--drop-late-rows=true".into());
-        }
         valid.bindings.add_to(&mut pool);
         if let Some((location, access)) = &valid.checkpoints {
             let variables = [
