@@ -20,9 +20,8 @@ const SECTIONS: [&str; 5] = [
     "## How to reproduce",
 ];
 
-/// The rule tests that are written by hand. They need the rules of `SCENARIO_RULES`.
+/// The rule tests that are written by hand. They need the rules that their `rule_files` names.
 const OUTAGES: &str = include_str!("../testdata/outages.test.yaml");
-const SCENARIO_RULES: [&str; 2] = ["raft-cluster", "operator"];
 
 /// The SLOs of each kind's example, of resources with more features enabled, and of the operator.
 fn slos() -> BTreeMap<String, Slo> {
@@ -65,7 +64,7 @@ fn promtool_rule_tests_pass() {
     for (name, slo) in slos() {
         let alerts: BTreeSet<_> = alerts(&slo).iter().map(|alert| alert.alert).collect();
         // Rule tests take seconds, and different thresholds produce the same alerts.
-        if seen.insert(alerts) || SCENARIO_RULES.contains(&name.as_str()) {
+        if seen.insert(alerts) || OUTAGES.contains(&format!("{name}.yaml")) {
             let mut files = slo::files(&slo, &name, "A test").unwrap();
             if !tests.is_empty() && std::env::var_os("QUORATE_SOAK").is_none() {
                 files[1].1 = without_long_windows(&files[1].1);
