@@ -105,7 +105,8 @@ impl JsonSchema {
     }
 
     pub fn can_read(&self, writer: &Self) -> Result<()> {
-        Comparison::default().check(self.targets().root(), writer.targets().root())
+        let verdict = Comparison::default().check(self.targets().root(), writer.targets().root());
+        verdict.map_err(anyhow::Error::msg)
     }
 
     /// The schema without whitespace, and with sorted keys.
@@ -259,6 +260,10 @@ impl<'a> Node<'a> {
     }
 }
 
+/// The error says why the reader is incompatible. A comparison discards up to `MAX_STEPS` of them,
+/// so it is not an `anyhow::Error`, which captures a backtrace if `RUST_BACKTRACE` is set.
+type Verdict<T> = Result<T, String>;
+
 #[derive(Default)]
 struct Comparison {
     /// The pairs being compared. A recursive schema comes back to one of them.
@@ -271,22 +276,21 @@ struct Comparison {
 
 impl Comparison {
     /// Counts values that are about to be read.
-    fn charge(&mut self, values: usize) -> Result<()> {
+    fn charge(&mut self, values: usize) -> Verdict<()> {
         self.values += values;
-        ensure!(
-            self.steps <= MAX_STEPS && self.values <= MAX_VALUES && self.open.len() <= MAX_DEPTH,
-            "the schemas are too complex to compare"
-        );
+        if self.steps > MAX_STEPS || self.values > MAX_VALUES || self.open.len() > MAX_DEPTH {
+            return Err("the schemas are too complex to compare".into());
+        }
         Ok(())
     }
 
-    fn are_equal(&mut self, new: &Value, old: &Value) -> Result<bool> {
+    fn are_equal(&mut self, new: &Value, old: &Value) -> Verdict<bool> {
         self.charge(size(new))?;
         Ok(new == old)
     }
 
     /// Whether the reader's `enum` or `const` has all values of the writer's.
-    fn allows_all(&mut self, reader: Node<'_>, writer: Node<'_>) -> Result<bool> {
+    fn allows_all(&mut self, reader: Node<'_>, writer: Node<'_>) -> Verdict<bool> {
         let pair = (&raw const *reader.value, &raw const *writer.value);
         if let Some(known) = self.subsets.get(&pair) {
             return Ok(*known);
@@ -302,7 +306,7 @@ impl Comparison {
         Ok(verdict)
     }
 
-    fn check(&mut self, reader: Node<'_>, writer: Node<'_>) -> Result<()> {
+    fn check(&mut self, reader: Node<'_>, writer: Node<'_>) -> Verdict<()> {
         self.steps += 1;
         self.charge(size(&reader.value["$ref"]) + size(&writer.value["$ref"]))?;
         let pair = (&raw const *reader.value, &raw const *writer.value);
@@ -311,7 +315,7 @@ impl Comparison {
         }
         let mut keywords = reader.entries();
         let result = match reader.value == false {
-            true => Err(anyhow::anyhow!("a value is no longer allowed")),
+            true => Err("a value is no longer allowed".into()),
             false => {
                 keywords.try_for_each(|(keyword, _)| self.check_keyword(keyword, reader, writer))
             }
@@ -328,11 +332,11 @@ impl Comparison {
     }
 
     /// Whether the reader accepts one schema that the writer requires, or all of the writer's alternatives.
-    fn accepts_parts(&mut self, reader: Node<'_>, writer: Node<'_>) -> Result<bool> {
+    fn accepts_parts(&mut self, reader: Node<'_>, writer: Node<'_>) -> Verdict<bool> {
         let mut required = list(&writer.value["allOf"])
             .iter()
             .map(|one| writer.at(one))
-            .chain(writer.target()?);
+            .chain(writer.target().map_err(|it| it.to_string())?);
         let mut choices = ["anyOf", "oneOf"]
             .into_iter()
             .filter_map(|keyword| writer.value.get(keyword));
@@ -344,13 +348,14 @@ impl Comparison {
             }))
     }
 
-    fn check_keyword(&mut self, keyword: &str, reader: Node<'_>, writer: Node<'_>) -> Result<()> {
+    fn check_keyword(&mut self, keyword: &str, reader: Node<'_>, writer: Node<'_>) -> Verdict<()> {
         let (new, old) = (&reader.value[keyword], &writer.value[keyword]);
         let numbers = new.as_f64().zip(old.as_f64());
         let holds = match keyword {
             "$ref" => {
                 return reader
-                    .target()?
+                    .target()
+                    .map_err(|it| it.to_string())?
                     .map_or(Ok(()), |target| self.check(target, writer));
             }
             "allOf" => {
@@ -405,7 +410,9 @@ impl Comparison {
             _ if UPPER_BOUNDS.contains(&keyword) => numbers.is_some_and(|(new, old)| new >= old),
             _ => !NESTED.contains(&keyword) && !OTHERS.contains(&keyword),
         };
-        ensure!(holds, "{keyword} is new or stricter");
+        if !holds {
+            return Err(format!("{keyword} is new or stricter"));
+        }
         Ok(())
     }
 
@@ -415,7 +422,7 @@ impl Comparison {
         keyword: &str,
         reader: Node<'_>,
         writer: Node<'_>,
-    ) -> Result<bool> {
+    ) -> Verdict<bool> {
         let (mut open, mut seen) = (vec![(keyword, reader, writer)], BTreeSet::new());
         while let Some((keyword, reader, writer)) = open.pop() {
             let nested = subschemas(keyword, &reader.value[keyword]).into_iter();
@@ -445,9 +452,11 @@ impl Comparison {
         keyword: &str,
         reader: Node<'_>,
         writer: Node<'_>,
-    ) -> Result<()> {
+    ) -> Verdict<()> {
         let [new, old] = [reader, writer].map(|it| &it.value["patternProperties"]);
-        ensure!(self.are_equal(new, old)?, "patternProperties differs");
+        if !self.are_equal(new, old)? {
+            return Err("patternProperties differs".into());
+        }
         let is_declared = keyword == "properties";
         let names = if is_declared { reader } else { writer }
             .get("properties")
@@ -458,7 +467,7 @@ impl Comparison {
                 continue;
             }
             self.check(reader.property(name), writer.property(name))
-                .map_err(|why| anyhow::anyhow!("property {name}: {why}"))?;
+                .map_err(|why| format!("property {name}: {why}"))?;
         }
         if is_declared {
             Ok(())
