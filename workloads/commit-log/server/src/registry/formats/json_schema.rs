@@ -270,6 +270,8 @@ struct Comparison {
     open: BTreeSet<(*const Value, *const Value)>,
     /// The verdicts on the `enum` and `const` of a pair.
     subsets: BTreeMap<(*const Value, *const Value), bool>,
+    /// The alternatives that were tried and failed.
+    refused: BTreeSet<(*const Value, *const Value)>,
     steps: usize,
     values: usize,
 }
@@ -331,6 +333,21 @@ impl Comparison {
         result
     }
 
+    /// Tries an alternative. One that has failed is not tried again, or nested alternatives would
+    /// take exponential time. A success is not kept, because it may rest on an open pair.
+    fn accepts(&mut self, reader: Node<'_>, writer: Node<'_>) -> bool {
+        let pair = (&raw const *reader.value, &raw const *writer.value);
+        if self.refused.contains(&pair) {
+            self.steps += 1;
+            return false;
+        }
+        let is_accepted = self.check(reader, writer).is_ok();
+        if !is_accepted && self.steps <= MAX_STEPS {
+            self.refused.insert(pair);
+        }
+        is_accepted
+    }
+
     /// Whether the reader accepts one schema that the writer requires, or all of the writer's alternatives.
     fn accepts_parts(&mut self, reader: Node<'_>, writer: Node<'_>) -> Verdict<bool> {
         let mut required = list(&writer.value["allOf"])
@@ -340,11 +357,11 @@ impl Comparison {
         let mut choices = ["anyOf", "oneOf"]
             .into_iter()
             .filter_map(|keyword| writer.value.get(keyword));
-        Ok(required.any(|one| self.check(reader, one).is_ok())
+        Ok(required.any(|one| self.accepts(reader, one))
             || choices.any(|all| {
                 list(all)
                     .iter()
-                    .all(|one| self.check(reader, writer.at(one)).is_ok())
+                    .all(|one| self.accepts(reader, writer.at(one)))
             }))
     }
 
@@ -381,7 +398,7 @@ impl Comparison {
                 let mut accepts = |writer| {
                     list(new)
                         .iter()
-                        .any(|one| self.check(reader.at(one), writer).is_ok())
+                        .any(|one| self.accepts(reader.at(one), writer))
                 };
                 !old.is_null() && list(old).iter().all(|one| accepts(writer.at(one)))
                     || accepts(writer)
