@@ -7,7 +7,7 @@ use prometheus::{IntGaugeVec, Opts};
 use quorate_plan::slo::ResourceState;
 use quorate_telemetry::metrics::Registry;
 
-/// The gauges are filled anew for each scrape, so a reason that has changed leaves no series behind.
+/// The gauges are rebuilt for each scrape, so a reason that has changed leaves no series behind.
 #[derive(Clone, Debug)]
 pub(crate) struct ResourceMetrics {
     /// By the value of the label `resource`.

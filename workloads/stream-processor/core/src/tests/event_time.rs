@@ -120,7 +120,7 @@ fn latest_offset_loses_nothing_that_is_written_once_the_job_runs() {
 }
 
 #[test]
-fn a_missing_source_topic_is_told_from_an_outage() {
+fn a_missing_source_topic_differs_from_an_outage() {
     let job = job(1, EARLIEST, &format!("INSERT INTO output {COPY}"));
     let mut test = TestCluster::new(job, Mode::Resource);
     test.run_until(|it| problem(it, CONNECTOR_FAILED).is_some());
