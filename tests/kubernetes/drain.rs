@@ -28,6 +28,12 @@ pub fn drain_with_lagging_members(targets: FaultTargets<'_>) -> Result<()> {
     let folder = tempfile::tempdir()?;
     let drained = folder.path().join("drained");
     in_windows(targets, "a node drained while others lag", &mut || {
+        // After a node fault, a member serves before its pod is Ready again. If it were paused
+        // then, the kubelet could still report the earlier probe, and the budget would be restored.
+        for target in targets.iter().filter(|it| it.program().is_some()) {
+            let pod = target.pods()?.into_keys().next().context("no pods")?;
+            wait_for_budget(target.cluster(), &pod, 1)?;
+        }
         let mut lagging = Vec::new();
         for target in targets {
             lagging.extend(Lagging::of(*target, &node)?);
@@ -35,6 +41,7 @@ pub fn drain_with_lagging_members(targets: FaultTargets<'_>) -> Result<()> {
         // Wait for all at once: a process that is paused for a minute fails its liveness probe.
         for it in &lagging {
             it.target.cluster().wait_pod(&it.pod, "False")?;
+            wait_for_budget(it.target.cluster(), &it.pod, 0)?;
         }
         let drain = [
             "drain",
@@ -73,6 +80,16 @@ pub fn drain_with_lagging_members(targets: FaultTargets<'_>) -> Result<()> {
         Ok(())
     })?;
     Ok(())
+}
+
+/// Waits until a pod's budget allows this many evictions. Its status follows the pods' with a delay.
+fn wait_for_budget(cluster: &Cluster, pod: &str, evictions: u64) -> Result<()> {
+    let (name, _) = pod.rsplit_once('-').context("the pod has no ordinal")?;
+    wait(&format!("{name} allows {evictions} evictions"), || {
+        let status = &cluster.get(&["poddisruptionbudget", name])?["status"];
+        ensure!(status["disruptionsAllowed"] == evictions, "{status}");
+        Ok(Some(()))
+    })
 }
 
 /// Waits until the operator has moved a member of each colocated majority.
