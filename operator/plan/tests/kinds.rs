@@ -159,6 +159,50 @@ fn members_listen_where_their_kind_says() {
     }
 }
 
+/// The declared protocol of each port, by the name of its Service.
+fn app_protocols(kind: &dyn AnyKind, spec: Value) -> BTreeMap<String, BTreeMap<u64, Value>> {
+    let desired = kind.validate(&resource(kind, "demo", spec), &env(kind));
+    let objects = desired.unwrap().build(&Stage::default()).into_iter();
+    let protocols = |service: &Object| {
+        let ports = json!(service)["spec"]["ports"].take();
+        let ports = ports.as_array().unwrap().iter();
+        let ports = ports.map(|it| (it["port"].as_u64().unwrap(), it["appProtocol"].clone()));
+        ports.collect()
+    };
+    objects
+        .filter(|object| object.kind() == "Service")
+        .map(|service| (service.name().to_owned(), protocols(&service)))
+        .collect()
+}
+
+#[test]
+fn services_declare_their_protocols_and_headless_ones_list_the_client_ports() {
+    let plaintext = json!({ "tls": { "clients": "Plaintext" } });
+    for (name, port, declared) in [
+        ("RateLimiter", 8081, "grpc"),
+        ("RaftCluster", 2379, "grpc"),
+        ("RaftCluster", 7070, "http"),
+        ("GeoStore", 8082, "grpc"),
+        ("Cache", 6379, "tcp"),
+        ("Cache", 7070, "http"),
+        ("CommitLog", 9092, "tcp"),
+        ("CommitLog", 7070, "http"),
+        ("KvStore", 8000, "http"),
+    ] {
+        let kind = all().find(|it| it.names().kind == name);
+        let kind = kind.unwrap();
+        // A mesh must not parse TLS as HTTP.
+        for (spec, expected) in [(plaintext.clone(), declared), (json!({}), "tcp")] {
+            let services = app_protocols(kind, spec);
+            assert!(services.keys().any(|it| it.ends_with("-peers")), "{name}");
+            for (service, ports) in services {
+                assert_eq!(ports[&port], expected, "{service}:{port}");
+                assert!(ports.values().all(Value::is_string), "{service}");
+            }
+        }
+    }
+}
+
 /// The pod spec of the first pool.
 fn pod_spec(kind: &dyn AnyKind, platform: Platform, spec: Value) -> Value {
     let env = Env {

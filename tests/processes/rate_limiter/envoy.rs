@@ -204,6 +204,27 @@ fn an_envoy_with_a_wrong_password_is_reported_until_it_stops() -> Result<()> {
     up.wait("the report ends", DEADLINE, || Ok(!is_reported()?))
 }
 
+/// Istio builds such a cluster for a port that does not declare gRPC.
+#[test]
+#[ignore = "refusals are reported after 15 seconds: make soak PART=processes/rate-limiter"]
+fn an_envoy_that_calls_over_http1_is_reported() -> Result<()> {
+    quorate_requirements::require!(PIP);
+    let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
+    let up = super::start(folder.path(), &json!({}))?;
+    let member = up.members()?.remove(0).address;
+    let configuration = CONFIGURATION.replace("LIMITER", &member.to_string());
+    let mut configuration: Value = serde_saphyr::from_str(&configuration)?;
+    let cluster = &mut configuration["static_resources"]["clusters"][1];
+    *cluster = json!({ "name": "limiter", "load_assignment": cluster["load_assignment"].take() });
+    let _running = start_with(folder.path(), &configuration.to_string(), "")?;
+    up.wait("the calls are reported", DEADLINE, || {
+        get_as_user("ann")?;
+        let resource = up.get(KIND, "demo")?;
+        let degraded = condition(&resource, "Degraded");
+        Ok(degraded.is_some_and(|it| it.1 == "ClientsDenied" && it.2.contains("HTTP/1.1")))
+    })
+}
+
 #[test]
 fn token_budgets_shared_counters_subnets_and_odd_headers_are_limited() -> Result<()> {
     quorate_requirements::require!(PIP);

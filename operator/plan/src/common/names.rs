@@ -58,6 +58,16 @@ pub enum Audience {
     Kubelet,
 }
 
+/// What a port speaks, apart from TLS, as far as a proxy needs to know.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PortProtocol {
+    Http,
+    /// gRPC, and possibly HTTP on the same port. A proxy must use HTTP/2.
+    Grpc,
+    /// Any protocol that a proxy must pass on unchanged.
+    Tcp,
+}
+
 /// A port that members listen on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Port {
@@ -66,6 +76,7 @@ pub struct Port {
     pub number: i32,
     /// Who may connect.
     pub audience: Audience,
+    pub protocol: PortProtocol,
 }
 
 impl Port {
@@ -74,7 +85,7 @@ impl Port {
     /// The admin API.
     pub const ADMIN: Port = Port::new("admin", 7072, Audience::Operator);
     /// Probes, metrics and status.
-    pub const HEALTH: Port = Port::new("health", 7073, Audience::Kubelet);
+    pub const HEALTH: Port = Port::new("health", 7073, Audience::Kubelet).http();
     /// Data traffic between members.
     pub const BUS: Port = Port::new("bus", 7074, Audience::Members);
 
@@ -84,7 +95,20 @@ impl Port {
             name,
             number,
             audience,
+            protocol: PortProtocol::Tcp,
         }
+    }
+
+    #[must_use]
+    pub const fn http(mut self) -> Self {
+        self.protocol = PortProtocol::Http;
+        self
+    }
+
+    #[must_use]
+    pub const fn grpc(mut self) -> Self {
+        self.protocol = PortProtocol::Grpc;
+        self
     }
 }
 

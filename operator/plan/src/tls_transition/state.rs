@@ -202,6 +202,11 @@ impl TlsState {
         serves_clients(self.active.as_ref())
     }
 
+    /// Whether any member may accept TLS on its client ports.
+    pub(crate) fn clients_may_use_tls(&self) -> bool {
+        self.sides().any(serves_clients)
+    }
+
     /// Whether clients use plaintext only until a change has switched them.
     pub(crate) fn awaits_client_tls(&self) -> bool {
         self.target.clients == TlsClients::Tls && !self.clients_use_tls()

@@ -18,9 +18,9 @@ use crate::limiter::Limiter;
 use crate::peers::{Peers, is_voter};
 
 /// Envoy and many other clients allow a request when their call fails, and report nothing.
-const DENIED_CLIENTS: &str = "clients keep calling without the right password or without TLS, so their \
-    requests may not be limited at all. Give them the password and the CA of the binding; for Envoy, \
-    run `quorate envoy` again";
+const DENIED_CLIENTS: &str = "clients keep calling without the right password, without TLS, or with gRPC \
+    over HTTP/1.1, so their requests may not be limited at all. Give them the password and the CA of \
+    the binding, and use HTTP/2; for Envoy, run `quorate envoy` again";
 
 /// The member as the health listener sees it.
 pub struct StatusReporter {

@@ -31,7 +31,7 @@ pub(super) const GROUP: GroupSpec = GroupSpec {
 /// The standalone ports first, then those of a cluster, then that of mode `Replicated`.
 pub(super) const PORTS: [Port; 7] = [
     Port::new("client", 6379, Audience::Clients),
-    Port::new("http", 7070, Audience::Clients),
+    Port::new("http", 7070, Audience::Clients).http(),
     Port::HEALTH,
     Port::PEER,
     Port::ADMIN,

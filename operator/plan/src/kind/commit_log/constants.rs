@@ -25,7 +25,7 @@ pub(super) const EXTERNAL_PORT: Port = Port::new("external", 9094, Audience::Ext
 /// The standalone ports first, then those that only a cluster needs, then the optional one.
 pub(super) const PORTS: [Port; 7] = [
     Port::new("client", 9092, Audience::Clients),
-    Port::new("http", 7070, Audience::Clients),
+    Port::new("http", 7070, Audience::Clients).http(),
     Port::HEALTH,
     Port::PEER,
     Port::ADMIN,

@@ -30,7 +30,7 @@ pub(super) const DEFAULT_POOLS: [PoolName; 3] = {
 
 /// Members replicate over the bus port. They have no Raft group, and an admin port only for backups.
 pub(super) const PORTS: [Port; 4] = [
-    Port::new("client", 8082, Audience::Clients),
+    Port::new("client", 8082, Audience::Clients).grpc(),
     Port::new("redis", 6379, Audience::Clients),
     Port::HEALTH,
     Port::BUS,

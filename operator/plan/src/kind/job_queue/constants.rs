@@ -24,7 +24,7 @@ pub(super) const DEFAULT_POOLS: [PoolName; 2] =
     [SCHEDULERS, PoolName::new(DEFAULT_POOL, DEFAULT_POOL)];
 
 /// The port of the HTTP API.
-pub(super) const CLIENT_PORT: Port = Port::new("client", 8083, Audience::Clients);
+pub(super) const CLIENT_PORT: Port = Port::new("client", 8083, Audience::Clients).http();
 
 /// The gRPC port for workers.
 pub(super) const AGENT_PORT: Port = Port::new("agent", 7075, Audience::Workers);

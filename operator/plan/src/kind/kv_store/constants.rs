@@ -25,10 +25,10 @@ pub(super) const GROUP: u64 = 1;
 pub(super) const VOTERS: Voters = Voters::First(5);
 
 /// Its name is also that of the listener and of the entry in `status.endpoints`.
-pub(super) const DYNAMODB_PORT: Port = Port::new("dynamodb", 8000, Audience::Clients);
+pub(super) const DYNAMODB_PORT: Port = Port::new("dynamodb", 8000, Audience::Clients).http();
 
 pub(super) const PORTS: [Port; 6] = [
-    Port::new("client", 7070, Audience::Clients),
+    Port::new("client", 7070, Audience::Clients).http(),
     DYNAMODB_PORT,
     Port::PEER,
     Port::ADMIN,

@@ -29,10 +29,10 @@ pub(super) const GROUP: GroupSpec = GroupSpec {
 };
 
 /// Only with `spec.etcd`. Its name is also that of the listener and of its `status.endpoints`.
-pub(super) const ETCD_PORT: Port = Port::new("etcd", 2379, Audience::Clients);
+pub(super) const ETCD_PORT: Port = Port::new("etcd", 2379, Audience::Clients).grpc();
 
 pub(super) const PORTS: [Port; 5] = [
-    Port::new("client", 7070, Audience::Clients),
+    Port::new("client", 7070, Audience::Clients).http(),
     ETCD_PORT,
     Port::PEER,
     Port::ADMIN,

@@ -30,7 +30,7 @@ pub(super) const GROUP: GroupSpec = GroupSpec {
 
 /// The standalone ports first, then those that only a cluster needs.
 pub(super) const PORTS: [Port; 6] = [
-    Port::new("client", 8081, Audience::Clients),
+    Port::new("client", 8081, Audience::Clients).grpc(),
     Port::new("redis", 6379, Audience::Clients),
     Port::HEALTH,
     Port::PEER,

@@ -27,7 +27,7 @@ pub(super) const GROUP: GroupSpec = GroupSpec {
 };
 
 pub(super) const PORTS: [Port; 5] = [
-    Port::new("client", 7070, Audience::Clients),
+    Port::new("client", 7070, Audience::Clients).http(),
     Port::PEER,
     Port::ADMIN,
     Port::HEALTH,

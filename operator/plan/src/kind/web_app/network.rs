@@ -34,7 +34,7 @@ pub(super) fn service(app: &ValidWebApp, observed: &Observed) -> Object {
     let spec = json!({
         "type": app.spec.service.type_,
         "selector": (!is_switched_by_argo).then(|| app.owner.selector(APP)),
-        "ports": [{ "name": "http", "port": app.spec.port, "targetPort": "http", "protocol": "TCP" }],
+        "ports": [service_port("http", app.spec.port, "http")],
     });
     object("Service", metadata, spec)
 }
@@ -47,13 +47,23 @@ pub(super) fn metrics_service(app: &ValidWebApp) -> Object {
     let spec = json!({
         "clusterIP": "None",
         "selector": app.owner.selector(APP),
-        "ports": [{ "name": METRICS, "port": port, "targetPort": target, "protocol": "TCP" }],
+        "ports": [service_port(METRICS, port, target)],
     });
     object(
         "Service",
         app.owner.meta(app.owner.base_name() + "-metrics", METRICS),
         spec,
     )
+}
+
+fn service_port(name: &str, port: i32, target: &str) -> serde_json::Value {
+    json!({
+        "name": name,
+        "port": port,
+        "targetPort": target,
+        "protocol": "TCP",
+        "appProtocol": "http",
+    })
 }
 
 pub(super) fn ingress(app: &ValidWebApp) -> Option<Object> {

@@ -4,8 +4,8 @@ use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 use crate::common::inherited::annotate;
-use crate::common::names::{CLIENT, PEERS};
-use crate::pool::{Audience, Pool};
+use crate::common::names::{CLIENT, PEERS, PortProtocol};
+use crate::pool::{Audience, Pool, Port};
 use crate::{Env, Object, Platform, PoolStage};
 
 /// The label that the StatefulSet controller gives each pod.
@@ -19,14 +19,15 @@ pub const LOCAL_PROXY: &str = "quorate.dev/local-proxy";
 pub const ANY_PORT: &str = "any-port";
 
 /// Gives each member a DNS name, even if it is not Ready: members must find each other to elect their first leader.
+///
+/// It lists the client ports too. Some clients connect to those names, and a service mesh applies
+/// its mutual TLS only to listed ports.
 pub(super) fn peers(pool: &Pool) -> Service {
     let spec = ServiceSpec {
         cluster_ip: Some("None".into()),
         publish_not_ready_addresses: Some(true),
         selector: Some(pool.selector()),
-        ports: Some(ports(pool, |audience| {
-            !matches!(audience, Audience::Clients | Audience::External)
-        })),
+        ports: Some(ports(pool, |audience| audience != Audience::External)),
         ..ServiceSpec::default()
     };
     Service {
@@ -75,7 +76,7 @@ pub(super) fn members(pool: &Pool, stage: &PoolStage) -> impl Iterator<Item = Se
             type_: Some(service.type_.to_string()),
             publish_not_ready_addresses: Some(true),
             selector: Some(selector),
-            ports: Some(vec![service_port(port.name, port.number)]),
+            ports: Some(vec![service_port(pool, port)]),
             ..ServiceSpec::default()
         };
         Some(Service {
@@ -113,17 +114,30 @@ fn ports(pool: &Pool, includes_audience: impl Fn(Audience) -> bool) -> Vec<Servi
     let ports = pool.program.ports.iter();
     ports
         .filter(|port| includes_audience(port.audience))
-        .map(|port| service_port(port.name, port.number))
+        .map(|port| service_port(pool, *port))
         .collect()
 }
 
-fn service_port(name: &str, port: i32) -> ServicePort {
+fn service_port(pool: &Pool, port: Port) -> ServicePort {
     ServicePort {
-        name: Some(name.into()),
-        port,
+        name: Some(port.name.into()),
+        port: port.number,
         // By name, so that each pod defines the number.
-        target_port: Some(IntOrString::String(name.into())),
+        target_port: Some(IntOrString::String(port.name.into())),
         protocol: Some("TCP".into()),
+        app_protocol: Some(app_protocol(port, pool.tls_state.clients_may_use_tls()).into()),
         ..ServicePort::default()
+    }
+}
+
+/// Without a declared protocol, a service mesh guesses one from the port's name or the first bytes,
+/// and sends gRPC calls over HTTP/1.1. It passes `tcp` on unchanged, which suits TLS, and also the
+/// mix of TLS and plaintext while `spec.tls` changes.
+fn app_protocol(port: Port, clients_may_use_tls: bool) -> &'static str {
+    match port.protocol {
+        _ if port.audience == Audience::Clients && clients_may_use_tls => "tcp",
+        PortProtocol::Http => "http",
+        PortProtocol::Grpc => "grpc",
+        PortProtocol::Tcp => "tcp",
     }
 }

@@ -14,8 +14,17 @@ const GRPC: &str = "application/grpc";
 /// Whether a request is a gRPC call. A web page can set the content type, but browsers do not speak
 /// HTTP/2 without TLS.
 pub fn is_call(request: &Request) -> bool {
-    request.version() == Version::HTTP_2
-        && request.method() == Method::POST
+    request.version() == Version::HTTP_2 && has_call_headers(request)
+}
+
+/// Whether a request is a gRPC call that came over HTTP/1, as from a proxy that does not know the
+/// port's protocol. The client would never get the status, which is in the response's trailers.
+pub(super) fn is_call_over_http1(request: &Request) -> bool {
+    request.version() < Version::HTTP_2 && has_call_headers(request)
+}
+
+fn has_call_headers(request: &Request) -> bool {
+    request.method() == Method::POST
         && (request.headers().get(CONTENT_TYPE))
             .is_some_and(|it| it.as_bytes().starts_with(GRPC.as_bytes()))
 }

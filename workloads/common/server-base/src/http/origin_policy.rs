@@ -60,6 +60,12 @@ impl OriginPolicy {
             let validated = strict::validate_except_authority(request);
             return validated.err().map(IntoResponse::into_response);
         }
+        if grpc::is_call_over_http1(request) {
+            let detail = "gRPC needs HTTP/2, but this call came over HTTP/1. Configure the proxy in \
+                          between to use HTTP/2 for this port. Nothing was done.";
+            let error = forbidden("grpc-over-http1", "HTTP/2 required", "content-type", detail);
+            return Some(error.into_response());
+        }
         let authority = match strict::validate(request) {
             Ok(authority) => authority,
             Err(invalid) => return Some(invalid.into_response()),
