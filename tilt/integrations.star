@@ -1,7 +1,7 @@
 # Argo Rollouts and Chaos Mesh, from their releases. An apply command prints the objects that Tilt
 # then watches. Nothing is downloaded until it runs.
 
-ARGO_ROLLOUTS = 'https://github.com/argoproj/argo-rollouts/releases/download/v1.10.1/install.yaml'
+ARGO_ROLLOUTS = 'https://github.com/argoproj/argo-rollouts/releases/download/v1.11.0/install.yaml'
 CHAOS_MESH = 'chaos-mesh --repo https://charts.chaos-mesh.org --version 2.8.4'
 CHAOS_MESH_VALUES = 'tilt/chaos-mesh/values.yaml'
 
