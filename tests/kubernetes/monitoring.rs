@@ -18,7 +18,7 @@ const HEALTH: u16 = 7073;
 const OPERATORS: &str = "app.kubernetes.io/name=quorate-operator";
 
 /// The source of the Prometheus operator's CRDs.
-const MODULE: &str = "github.com/prometheus-operator/prometheus-operator@v0.85.0";
+const MODULE: &str = "github.com/prometheus-operator/prometheus-operator@v0.96.0";
 const DEFINITIONS: &str = "example/prometheus-operator-crd/monitoring.coreos.com_";
 
 /// Pauses two of three members, so that there is no leader.

@@ -12,7 +12,7 @@ use crate::network_policy;
 use crate::resource::Resource;
 
 pub const NAMESPACE: &str = "recovery";
-const CERT_MANAGER: &str = "github.com/cert-manager/cert-manager@v1.21.2";
+const CERT_MANAGER: &str = "github.com/cert-manager/cert-manager@v1.22.0";
 
 #[test]
 #[ignore = "the fast tier lacks the CommitLog and the rebuild: make soak PART=recovery/restore"]

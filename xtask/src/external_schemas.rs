@@ -9,10 +9,10 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 /// Grafana's TypeScript types, and the compiler.
-const PACKAGES: [&str; 2] = ["@grafana/schema@13.2.3", "typescript@5.9.3"];
+const PACKAGES: [&str; 2] = ["@grafana/schema@13.2.3", "typescript@7.1.2"];
 const KUBECONFORM: &str = "github.com/yannh/kubeconform/cmd/kubeconform@v0.8.0";
 /// Where the Prometheus operator's definitions come from.
-const PROMETHEUS: &str = "github.com/prometheus-operator/prometheus-operator@v0.85.0";
+const PROMETHEUS: &str = "github.com/prometheus-operator/prometheus-operator@v0.96.0";
 
 /// Runs a command that must succeed, and returns its output.
 fn stdout_of(folder: &Path, command: &str) -> String {

@@ -51,6 +51,8 @@ impl ArgoCd {
             "--metrics-address=127.0.0.1",
             "--metrics-port=0",
             "--disable-tls",
+            // The default path is refused without TLS.
+            "--client-ca-path=",
             "--revision-cache-expiration=2s",
         ])?;
         let address = wait("the repository server listens", || {

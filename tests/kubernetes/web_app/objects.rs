@@ -9,7 +9,7 @@ use crate::cluster::{Cluster, go_module, run, wait};
 const OPTIONAL: &str = "hpa,ingress,httproute,servicemonitor,networkpolicy";
 
 pub fn install_gateway_api(cluster: &Cluster) -> Result<()> {
-    let folder = go_module("sigs.k8s.io/gateway-api@v1.3.0")?;
+    let folder = go_module("sigs.k8s.io/gateway-api@v1.7.1")?;
     let file = format!("{folder}/config/crd/standard/gateway.networking.k8s.io_httproutes.yaml");
     cluster
         .kubectl(&["apply", "--server-side", "-f", &file])

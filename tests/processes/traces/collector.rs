@@ -32,10 +32,10 @@ impl Collector {
     pub fn start(host: &LocalHost) -> Result<Self> {
         let build = format!(
             "cat >builder.yaml <<'END'\n{}END\n\
-             go run go.opentelemetry.io/collector/cmd/builder@v0.165.0 --config builder.yaml",
+             go run go.opentelemetry.io/collector/cmd/builder@v0.166.0 --config builder.yaml",
             include_str!("builder.yaml")
         );
-        let program = cached("otelcol-0.165.0", &build)?.join("otelcol");
+        let program = cached("otelcol-0.166.0", &build)?.join("otelcol");
         let (folder, issuer) = (host.folder.path(), Authority::new("otel")?);
         let secret = issuer.secret_with_names("otel", vec!["127.0.0.1".into()], &[&issuer])?;
         for (name, pem) in secret["stringData"].as_object().unwrap() {

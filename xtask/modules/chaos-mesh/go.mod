@@ -1,4 +1,5 @@
 // The Chaos Mesh that runs the experiments of chaos-mesh/ in tests.
+// Go cannot name its 2.x releases, whose module path lacks /v2, so this is a commit shortly after 2.8.4.
 module quorate.dev/xtask/chaos-mesh
 
 go 1.27.0

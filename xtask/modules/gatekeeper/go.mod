@@ -1,4 +1,5 @@
 // Gatekeeper's controller, and its CLI, which evaluates the chart's constraints in tests.
+// The module proxy does not serve 3.24.0.
 module quorate.dev/xtask/gatekeeper
 
 go 1.27.0
