@@ -127,7 +127,7 @@ fn an_etcd_is_moved() -> Result<()> {
 #[test]
 #[ignore = "it wants Java: make soak PART=processes/guides"]
 fn a_kafka_topic_and_its_group_are_moved() -> Result<()> {
-    let libraries = maven_libraries("mirror", "org.apache.kafka", &["connect-mirror"], "4.3.1")?;
+    let libraries = maven_libraries("mirror", "org.apache.kafka", &["connect-mirror"], "4.4.0")?;
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     // Maven has MirrorMaker without its start script. The timeout ends it if the page fails.
     let script = folder.path().join("connect-mirror-maker.sh");

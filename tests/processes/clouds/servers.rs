@@ -14,7 +14,7 @@ const AZURITE: &str = "https://127.0.78.2:9411/shop";
 const AZURE_KEY: &str = "c2VjcmV0";
 const POD_TOKEN: &str = "the-token-of-the-pod";
 const INSTALL: &str = "\
-python3 -m pip install -q --target python 'moto[s3]==5.2.7' boto3==1.45.16 flask flask-cors
+python3 -m pip install -q --target python 'moto[s3]==5.2.8' boto3==1.45.16 flask flask-cors
 npm install --silent --ignore-scripts --prefix . azurite@3.38.0";
 
 /// A store and a way to get tokens for it.
@@ -128,7 +128,7 @@ pub struct Servers {
 impl Servers {
     /// Each store has the bucket `backups`.
     pub fn start(host: &LocalHost) -> Result<Self> {
-        let (tools, folder) = (cached("clouds-2", INSTALL)?, host.folder.path());
+        let (tools, folder) = (cached("clouds-3", INSTALL)?, host.folder.path());
         let issued = rcgen::generate_simple_self_signed([HOST.to_owned()])?;
         let private_key = host.sh("openssl genpkey -algorithm RSA")?;
         let google_key = json!({ "private_key": private_key, "private_key_id": "1", "client_email": "a@example.com" });

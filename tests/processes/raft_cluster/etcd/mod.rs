@@ -111,7 +111,7 @@ fn the_python_clients_tests_pass() -> Result<()> {
 #[test]
 #[ignore = "builds tools, and needs root: make soak PART=clients/etcd"]
 fn patroni_keeps_its_primary_through_an_upgrade_and_fails_over() -> Result<()> {
-    scenario("patroni-4.1.6", "patroni.sh")
+    scenario("patroni-5.0.0", "patroni.sh")
 }
 
 #[test]

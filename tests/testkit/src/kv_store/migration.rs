@@ -27,9 +27,9 @@ impl Migration {
                 &["opentofu=1.11.5", "terraform-provider-aws=6.46.0"],
             )?,
             python: python_path(
-                "moto-server-5.2.7",
+                "moto-server-5.2.8",
                 &[
-                    "moto[dynamodb]==5.2.7",
+                    "moto[dynamodb]==5.2.8",
                     "boto3==1.45.16",
                     "flask",
                     "flask-cors",
