@@ -10,7 +10,7 @@ use crate::test_lock::lock_machine;
 
 const INSTALL: &str = "
 python3 -m pip install -q --target python redis==8.2.1 rq==3.1.0
-npm install --silent --prefix . bullmq@6.9.14
+npm install --silent --prefix . bullmq@6.9.14 ioredis@6.2.0
 ";
 
 #[test]
@@ -18,7 +18,7 @@ npm install --silent --prefix . bullmq@6.9.14
 fn rq_and_bullmq_behave_as_on_redis() -> Result<()> {
     let _lock = lock_machine();
     let (folder, sources) = (
-        cached("redis-queues-2", INSTALL)?,
+        cached("redis-queues-3", INSTALL)?,
         format!("{FOLDER}/suites/applications"),
     );
     let bullmq = format!("NODE_PATH=node_modules timeout 90 node {sources}/bullmq.js");
