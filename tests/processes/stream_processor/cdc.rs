@@ -17,7 +17,7 @@ fn the_totals_equal_postgresqls_own_query() -> Result<()> {
     let connect = maven_libraries("connect", "org.apache.kafka", &["connect-runtime"], "4.4.0")?;
     let logging = maven_libraries("slf4j", "org.slf4j", &["slf4j-simple"], "1.7.36")?;
     let connector = ["debezium-connector-postgres"];
-    let debezium = maven_libraries("debezium", "io.debezium", &connector, "3.7.1.Final")?;
+    let debezium = maven_libraries("debezium", "io.debezium", &connector, "3.8.0.Final")?;
     let host = LocalHost::start_secure("StreamProcessor")?;
     let root = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
     let printed = host.sh(&format!(

@@ -1,62 +1,77 @@
-import com.amazonaws.auth.EnvironmentVariableCredentialsProvider;
-import com.amazonaws.client.builder.AwsClientBuilder;
-import com.amazonaws.services.dynamodbv2.AmazonDynamoDBClientBuilder;
-import com.amazonaws.services.dynamodbv2.AmazonDynamoDBStreamsClientBuilder;
 import com.amazonaws.services.dynamodbv2.streamsadapter.AmazonDynamoDBStreamsAdapterClient;
-import com.amazonaws.services.dynamodbv2.streamsadapter.StreamsWorkerFactory;
-import com.amazonaws.services.dynamodbv2.streamsadapter.model.RecordAdapter;
-import com.amazonaws.services.kinesis.clientlibrary.interfaces.IRecordProcessorCheckpointer;
-import com.amazonaws.services.kinesis.clientlibrary.interfaces.v2.IRecordProcessor;
-import com.amazonaws.services.kinesis.clientlibrary.lib.worker.InitialPositionInStream;
-import com.amazonaws.services.kinesis.clientlibrary.lib.worker.KinesisClientLibConfiguration;
-import com.amazonaws.services.kinesis.clientlibrary.lib.worker.ShutdownReason;
-import com.amazonaws.services.kinesis.clientlibrary.types.InitializationInput;
-import com.amazonaws.services.kinesis.clientlibrary.types.ProcessRecordsInput;
-import com.amazonaws.services.kinesis.clientlibrary.types.ShutdownInput;
-import com.amazonaws.services.kinesis.metrics.impl.NullMetricsFactory;
-import java.util.concurrent.Executors;
+import com.amazonaws.services.dynamodbv2.streamsadapter.StreamsSchedulerFactory;
+import com.amazonaws.services.dynamodbv2.streamsadapter.model.DynamoDBStreamsProcessRecordsInput;
+import com.amazonaws.services.dynamodbv2.streamsadapter.polling.DynamoDBStreamsPollingConfig;
+import com.amazonaws.services.dynamodbv2.streamsadapter.processor.DynamoDBStreamsShardRecordProcessor;
+import java.net.URI;
+import software.amazon.awssdk.auth.credentials.EnvironmentVariableCredentialsProvider;
+import software.amazon.awssdk.awscore.client.builder.AwsClientBuilder;
+import software.amazon.awssdk.regions.Region;
+import software.amazon.awssdk.services.cloudwatch.CloudWatchAsyncClient;
+import software.amazon.awssdk.services.dynamodb.DynamoDbAsyncClient;
+import software.amazon.awssdk.services.dynamodb.streams.DynamoDbStreamsClient;
+import software.amazon.kinesis.common.ConfigsBuilder;
+import software.amazon.kinesis.common.InitialPositionInStream;
+import software.amazon.kinesis.common.InitialPositionInStreamExtended;
+import software.amazon.kinesis.lifecycle.events.InitializationInput;
+import software.amazon.kinesis.lifecycle.events.LeaseLostInput;
+import software.amazon.kinesis.lifecycle.events.ShardEndedInput;
+import software.amazon.kinesis.lifecycle.events.ShutdownRequestedInput;
+import software.amazon.kinesis.metrics.NullMetricsFactory;
+import software.amazon.kinesis.processor.RecordProcessorCheckpointer;
 
 /** Prints each lease's checkpoint and each record, with the Kinesis Client Library. Arguments: the endpoint, the stream. */
-public class Consumer implements IRecordProcessor {
+public class Consumer implements DynamoDBStreamsShardRecordProcessor {
   private String shard;
 
   public static void main(String[] arguments) {
-    var endpoint = new AwsClientBuilder.EndpointConfiguration(arguments[0], "us-east-1");
-    var key = new EnvironmentVariableCredentialsProvider();
-    var leases = AmazonDynamoDBClientBuilder.standard().withEndpointConfiguration(endpoint).withCredentials(key).build();
-    var streams = AmazonDynamoDBStreamsClientBuilder.standard().withEndpointConfiguration(endpoint).withCredentials(key).build();
-    var config = new KinesisClientLibConfiguration("leases", arguments[1], key, "worker")
-        .withInitialPositionInStream(InitialPositionInStream.TRIM_HORIZON)
-        .withParentShardPollIntervalMillis(1000);
-    var adapter = new AmazonDynamoDBStreamsAdapterClient(streams);
+    var endpoint = URI.create(arguments[0]);
+    var adapter = new AmazonDynamoDBStreamsAdapterClient(client(DynamoDbStreamsClient.builder(), endpoint), Region.US_EAST_1);
+    var start = InitialPositionInStreamExtended.newInitialPosition(InitialPositionInStream.TRIM_HORIZON);
+    var configs = new ConfigsBuilder(
+        StreamsSchedulerFactory.createSingleStreamTracker(arguments[1], start), "leases", adapter,
+        client(DynamoDbAsyncClient.builder(), endpoint), client(CloudWatchAsyncClient.builder(), endpoint), "worker", Consumer::new);
+    var leases = configs.leaseManagementConfig();
+    // To choose its worker metrics, the library would call EC2's metadata service.
+    leases.workerUtilizationAwareAssignmentConfig().disableWorkerMetrics(true);
     // The default metrics factory would call CloudWatch.
-    StreamsWorkerFactory.createDynamoDbStreamsWorker(
-        Consumer::new, config, adapter, leases, new NullMetricsFactory(), Executors.newCachedThreadPool()).run();
+    var metrics = configs.metricsConfig().metricsFactory(new NullMetricsFactory());
+    var coordinator = configs.coordinatorConfig().parentShardPollIntervalMillis(1000);
+    var retrieval = configs.retrievalConfig().retrievalSpecificConfig(new DynamoDBStreamsPollingConfig(adapter));
+    StreamsSchedulerFactory.createScheduler(
+        configs.checkpointConfig(), coordinator, leases, configs.lifecycleConfig(), metrics, configs.processorConfig(), retrieval,
+        adapter).run();
+  }
+
+  private static <B extends AwsClientBuilder<B, C>, C> C client(B builder, URI endpoint) {
+    var key = EnvironmentVariableCredentialsProvider.create();
+    return builder.endpointOverride(endpoint).region(Region.US_EAST_1).credentialsProvider(key).build();
   }
 
   public void initialize(InitializationInput input) {
-    shard = input.getShardId();
-    System.out.println(shard + " " + input.getExtendedSequenceNumber().getSequenceNumber());
+    shard = input.shardId();
+    System.out.println(shard + " " + input.extendedSequenceNumber().sequenceNumber());
   }
 
-  public void processRecords(ProcessRecordsInput input) {
-    for (var adapted : input.getRecords()) {
-      var record = ((RecordAdapter) adapted).getInternalObject();
-      var image = record.getDynamodb().getNewImage();
-      var change = image == null ? record.getUserIdentity().getPrincipalId() : image.get("revision").getN();
-      var key = record.getDynamodb().getKeys().get("id").getN();
-      System.out.println(String.join(" ", shard, adapted.getSequenceNumber(), key, change));
+  public void processRecords(DynamoDBStreamsProcessRecordsInput input) {
+    for (var adapted : input.records()) {
+      var record = adapted.getRecord();
+      var data = record.dynamodb();
+      var change = data.hasNewImage() ? data.newImage().get("revision").n() : record.userIdentity().principalId();
+      System.out.println(String.join(" ", shard, adapted.sequenceNumber(), data.keys().get("id").n(), change));
     }
-    checkpoint(input.getCheckpointer());
+    checkpoint(input.checkpointer());
   }
 
-  public void shutdown(ShutdownInput input) {
-    if (input.getShutdownReason() == ShutdownReason.TERMINATE) {
-      checkpoint(input.getCheckpointer());
-    }
+  public void shardEnded(ShardEndedInput input) {
+    checkpoint(input.checkpointer());
   }
 
-  private static void checkpoint(IRecordProcessorCheckpointer checkpointer) {
+  public void leaseLost(LeaseLostInput input) {}
+
+  public void shutdownRequested(ShutdownRequestedInput input) {}
+
+  private static void checkpoint(RecordProcessorCheckpointer checkpointer) {
     try {
       checkpointer.checkpoint();
     } catch (Exception error) {

@@ -36,7 +36,7 @@ fn an_export_with_an_invalid_index_key_is_imported_and_a_skipped_item_fails() ->
 #[ignore = "installs the library, and needs root: make soak PART=clients/dynamodb"]
 fn the_kinesis_client_library_follows_splits_a_killed_leader_and_merges() -> Result<()> {
     let adapter = "dynamodb-streams-kinesis-adapter";
-    let libraries = maven_libraries(adapter, "com.amazonaws", &[adapter], "1.6.0")?;
+    let libraries = maven_libraries(adapter, "com.amazonaws", &[adapter], "2.0.1")?;
     boto3_path()?;
     isolated(|| {
         let (host, clients) = start_with_auth(spec())?;
