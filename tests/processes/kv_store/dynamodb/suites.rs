@@ -37,13 +37,14 @@ fn run_suite(name: &str, tools: &Path, total: usize) -> Result<()> {
     })
 }
 
+/// moto 5.2.8 is served without its source distribution, which holds the tests.
 fn python_tools() -> Result<PathBuf> {
     cached(
-        "dynamodb-python-3",
-        "python3 -m pip install -q --target python 'moto[dynamodb]==5.2.8' boto3==1.45.16 \
+        "dynamodb-python-2",
+        "python3 -m pip install -q --target python 'moto[dynamodb]==5.2.7' boto3==1.45.16 \
            botocore==1.45.16 pytest==9.2.0 freezegun==1.5.5 awscli==1.46.3 pynamodb==6.1.0 flask flask-cors
-         python3 -m pip download -q --no-deps --no-binary moto moto==5.2.8
-         tar -xf moto-5.2.8.tar.gz --strip-components 1 moto-5.2.8/{tests,setup.cfg}",
+         python3 -m pip download -q --no-deps --no-binary moto moto==5.2.7
+         tar -xf moto-5.2.7.tar.gz --strip-components 1 moto-5.2.7/{tests,setup.cfg}",
     )
 }
 
