@@ -1,9 +1,11 @@
-//! The two documented exceptions to the guarantees, and the operations to which they apply.
+//! The documented exceptions to the guarantees, and the operations to which they apply.
 //!
 //! - An update is lost if every disk that had it is lost or restored.
 //! - A replica that starts on an empty or old disk, or that gains a partition, gives no session guarantees for it if it can reach
 //!   no other replica. That lasts until it has caught up.
+//! - A counter whose tombstone a deletion has deferred may be stale at any read level. Its final value is exact.
 
+use quorate_check::geo_store::Update;
 use quorate_geo_store_core::causal::{Dot, Partition, VersionVector, is_running};
 
 use super::state::{GeoStore, Process, World};
@@ -34,6 +36,21 @@ impl GeoStore {
                     .missed
                     .extend(lacking.map(|seq| Dot { actor, seq }));
             }
+        }
+    }
+
+    /// Lets reads be stale after the deletion of a map whose counters get their tombstones later.
+    pub(super) fn exempt_deferred_resets(&mut self) {
+        if !self.parameters.defers_resets() {
+            return;
+        }
+        let deletions = self.history.iter();
+        let deletions = deletions.filter(|it| matches!(it.update, Some(Update::Delete(None))));
+        let keys = deletions.map(|it| it.key);
+        let keys = Vec::from_iter(keys.filter(|key| self.keys[*key as usize].has_counter_field()));
+        for operation in self.history.iter_mut().filter(|it| keys.contains(&it.key)) {
+            operation.is_exempt_from_session = true;
+            operation.read_quorum = None;
         }
     }
 

@@ -24,6 +24,8 @@ const LEAF_TYPES: [DataType; 10] = [
 ];
 /// The keys that are outside the history. Clients write any type to them, so only their convergence is checked.
 pub const UNTYPED_KEYS: [&str; 2] = ["any-0", "{any-0}-1"];
+/// The set of [`draw_bulk`].
+pub const BULK_KEY: &str = "{bulk}large";
 
 /// A key whose operations are in the history.
 pub struct Key {
@@ -33,8 +35,6 @@ pub struct Key {
     /// The path and type of each field. The fields of a JSON register share their path.
     fields: Vec<(Vec<Bytes>, DataType)>,
     has_removals: bool,
-    /// Whether only its fields are deleted, and never the whole key.
-    keeps_head: bool,
     has_expiry: bool,
     /// The tags that are not yet written, in random order.
     unused: Vec<Tag>,
@@ -44,9 +44,8 @@ pub struct Key {
 }
 
 impl Key {
-    /// Draws a key's type and the operations that it allows. With `hides_deletes`, a deletion hides
-    /// even a small key instead of removing it at once.
-    pub fn draw(number: usize, hides_deletes: bool, rng: &mut Rng) -> Self {
+    /// Draws a key's type and the operations that it allows.
+    pub fn draw(number: usize, rng: &mut Rng) -> Self {
         let mut fields = Vec::new();
         if rng.u8(..4) == 0 {
             for field in 0..3 {
@@ -62,13 +61,7 @@ impl Key {
         let mut unused: Vec<_> = (0..MAX_INCREMENTS).collect();
         rng.shuffle(&mut unused);
         unused.truncate(rng.usize(4..=unused.len()));
-        // As the manual says, a counter in a hidden map keeps the earlier increments of a member
-        // that increments it concurrently. The checker has no such case.
-        let is_counter_field = |(path, data_type): &(Vec<Bytes>, DataType)| {
-            !path.is_empty() && matches!(data_type, GCounter | PnCounter)
-        };
         Key {
-            keeps_head: hides_deletes && fields.iter().any(is_counter_field),
             name: key_name("key", number),
             may_repeat: Tags::new(),
             fields,
@@ -90,6 +83,12 @@ impl Key {
         !self.has_removals && !self.has_expiry
     }
 
+    /// Whether it is a map with a counter.
+    pub fn has_counter_field(&self) -> bool {
+        let mut fields = self.fields.iter();
+        fields.any(|(path, it)| !path.is_empty() && matches!(it, GCounter | PnCounter))
+    }
+
     /// Draws the next update. A key that is exhausted is only deleted, if that is allowed.
     pub fn draw_update(&mut self, now_ms: u64, rng: &mut Rng) -> Option<(Update, Step)> {
         if self.has_expiry && rng.u8(..8) == 0 {
@@ -106,7 +105,7 @@ impl Key {
                     Update::Remove([tag].into()),
                     step(path, Operation::Remove(vec![text(tag)])),
                 ),
-                (_, roll) if !path.is_empty() && (roll > 0 || self.keeps_head) => (
+                (_, 1..) if !path.is_empty() => (
                     Update::Delete(Some(field)),
                     step(&path[..rng.usize(1..=path.len())], Operation::Delete),
                 ),
@@ -274,7 +273,7 @@ pub fn draw_bulk(rng: &mut Rng) -> Command {
         },
     };
     Command::Key {
-        key: text("{bulk}large"),
+        key: text(BULK_KEY),
         steps: vec![step(&[], operation)],
     }
 }

@@ -85,6 +85,13 @@ impl Kind for GeoStore {
         "regions drained and removed",
         "regions lost and removed",
         "migrations with tagged keys",
+        "deletions that hid their key",
+        "deletions that deferred the tombstones of counters",
+        "hidden counters reset in a merge",
+        "writes to an expired key at its limit of masks",
+        "starts that backfill indexes",
+        "collections ordered without an index",
+        "indexes that a request waited for",
     ];
     const OPERATIONS: &[&str] = &[HANDOFF, MIGRATION, RECOVERY, WRITE];
     const GUARANTEES: &[Guarantee] = &[
@@ -223,9 +230,9 @@ impl Kind for GeoStore {
         }
     }
 
-    fn on_exit(world: &mut World, at: usize, process: Process) {
+    fn on_exit(world: &mut World, at: usize, mut process: Process) {
         world.lose_unsynced_writes(at);
-        world.count_totals(at, &process);
+        world.count_totals(at, &mut process);
         world.abandon_requests(at);
     }
 
@@ -289,6 +296,7 @@ impl Kind for GeoStore {
     fn audit(world: &mut World, at: usize) {
         world.audit_redo_log(at);
         world.audit_replica(at);
+        world.audit_indexes(at);
     }
 
     fn max_step_bytes(&self) -> usize {

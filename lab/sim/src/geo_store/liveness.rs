@@ -52,6 +52,7 @@ impl World {
         // A plan's final reads still need the members.
         if missing.is_none() && !self.is_scripted() {
             self.check_expiries(&replicas);
+            members.iter().for_each(|at| self.audit_indexes(*at));
             if self.rng.u8(..8) == 0 {
                 self.check_backup(&members, &replicas);
             }
@@ -80,6 +81,7 @@ impl World {
                 "unmigrated partitions",
                 u64::from(status.allows_migration) * u64::from(status.unmigrated_partitions),
             ),
+            ("unindexed partitions", status.unindexed_partitions.into()),
             ("unreachable members", status.unreachable.len() as u64),
             ("bytes of hints", status.hint_bytes as u64),
             (
@@ -203,6 +205,7 @@ impl World {
         }
         self.record_losses_before_move();
         self.kind.exempt_moved_operations();
+        self.kind.exempt_deferred_resets();
         let checker = Checker::new(&self.kind.history);
         let mut keys = (0..).zip(self.kind.keys.iter_mut().zip(values));
         let result = checker.check_reads().and_then(|()| {

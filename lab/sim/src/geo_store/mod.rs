@@ -11,6 +11,7 @@
 //! | `oracle`, `exemptions` | safety checks; the documented exceptions |
 //! | `entries`, `stability` | version vectors, pruning and handoffs against the disks |
 //! | `expiry` | keys whose expiry is renewed or shortened during writes |
+//! | `indexes` | the backfill of collections' indexes, and their counts against the rows |
 //! | `retries` | increments that are sent twice |
 //! | `migration` | keys with hash tags, and their move |
 //! | `promises` | what a member has reported or returned stays on its disk |
@@ -26,6 +27,7 @@ mod entries;
 mod exemptions;
 mod expiry;
 mod faults;
+mod indexes;
 mod keys;
 mod kind;
 mod liveness;

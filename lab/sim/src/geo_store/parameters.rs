@@ -32,6 +32,12 @@ pub struct Parameters {
     pub min_tombstone_run: usize,
     pub chunk_rows: usize,
     pub max_deleted_bytes: usize,
+    pub max_reset_bytes: usize,
+    pub max_masks: usize,
+    pub max_unindexed_rows: usize,
+    pub backfill_bytes: usize,
+    /// Members restart on disks whose indexes must be built again.
+    pub invalidates_indexes: bool,
     pub change_log_bytes: usize,
     pub maintenance_rows: usize,
     pub write_back: Limits,
@@ -115,6 +121,11 @@ impl Parameters {
             min_tombstone_run: draw_size(rng, 4),
             chunk_rows: draw_size(&mut Rng::with_seed(!rng.get_seed()), 1024),
             max_deleted_bytes: MAX_DELETED_BYTES,
+            max_reset_bytes: MAX_DELETED_BYTES,
+            max_masks: 16,
+            max_unindexed_rows: 128,
+            backfill_bytes: 1 << 20,
+            invalidates_indexes: false,
             change_log_bytes: 1 << Rng::with_seed(rng.get_seed() ^ 1).u32(6..20),
             maintenance_rows: 16 << 10,
             write_back: draw_write_back(&mut Rng::with_seed(rng.get_seed() ^ 2)),
@@ -192,12 +203,9 @@ impl Parameters {
         if rng.u8(..4) == 0 {
             drawn.verify_interval = Duration::from_millis(rng.u64(1000..4000));
         }
-        // A deleted collection is then hidden first, and removed in steps.
-        let limits_rng = &mut Rng::with_seed(rng.get_seed() ^ 3);
-        if limits_rng.u8(..3) == 0 {
-            drawn.max_deleted_bytes =
-                draw_size(limits_rng, 256) * if shape.is_large { 256 } else { 1 };
-        }
+        drawn.draw_collection_limits(shape, &mut Rng::with_seed(rng.get_seed() ^ 3));
+        // A deferred tombstone is lost with the disk that has yet to write it.
+        let may_lose_disks = !drawn.defers_resets();
         let needs_transfers = drawn.transfer_rate.is_some();
         drawn.keeps_sessions = rng.u8(..8) == 0;
         if drawn.keeps_sessions {
@@ -213,14 +221,35 @@ impl Parameters {
         Parameters {
             partitions: mix.enables(rng) || drawn.favours_expiry || needs_transfers,
             one_way: mix.enables(rng),
-            crashes: mix.enables(rng),
+            crashes: mix.enables(rng) || drawn.invalidates_indexes && drawn.slowness == 0,
             pauses: mix.enables(rng),
             skew: mix.enables(rng) && !drawn.favours_expiry,
             full_disks: mix.enables(rng) && rng.bool(),
-            lost_disks: (mix.enables(rng) || needs_transfers) && rng.bool(),
-            old_disks: mix.enables(rng) && rng.bool(),
-            removals: mix.enables(rng) && rng.bool(),
+            lost_disks: (mix.enables(rng) || needs_transfers) && rng.bool() && may_lose_disks,
+            old_disks: mix.enables(rng) && rng.bool() && may_lose_disks,
+            removals: mix.enables(rng) && rng.bool() && may_lose_disks,
             ..drawn
+        }
+    }
+
+    /// Lowers the limits that only large or long-lived collections reach.
+    fn draw_collection_limits(&mut self, shape: DataShape, rng: &mut Rng) {
+        let scale = if shape.is_large { 256 } else { 1 };
+        if rng.u8(..3) == 0 {
+            // A deleted collection is then hidden first, and removed in steps.
+            self.max_deleted_bytes = draw_size(rng, 256) * scale;
+            if rng.u8(..4) == 0 {
+                self.max_reset_bytes = 0;
+            }
+        }
+        if rng.bool() {
+            self.max_masks = draw_size(rng, 2);
+        }
+        if rng.u8(..6) == 0 {
+            self.invalidates_indexes = true;
+            self.has_redis |= rng.bool();
+            self.max_unindexed_rows = draw_size(rng, 16) - 1;
+            self.backfill_bytes = (256 + draw_size(rng, 1024)) * scale.min(16);
         }
     }
 
@@ -229,9 +258,9 @@ impl Parameters {
         ms(LEAVING_TIMEOUT.max(self.max_hint_age).as_millis() as u64)
     }
 
-    /// Whether a deletion hides even a small key, which maintenance then removes.
-    pub fn hides_deletes(&self) -> bool {
-        self.max_deleted_bytes < MAX_DELETED_BYTES
+    /// Whether the counters of a deleted map get their tombstones only after the request.
+    pub fn defers_resets(&self) -> bool {
+        self.max_reset_bytes == 0
     }
 
     /// The number of nodes.
@@ -277,6 +306,9 @@ impl Parameters {
                 min_tombstone_run: self.min_tombstone_run,
                 chunk_rows: self.chunk_rows,
                 max_deleted_bytes: self.max_deleted_bytes,
+                max_reset_bytes: self.max_reset_bytes,
+                max_masks: self.max_masks,
+                max_unindexed_rows: self.max_unindexed_rows,
                 change_log_bytes: self.change_log_bytes,
             },
             request_timeout: self.request_timeout,
@@ -285,6 +317,7 @@ impl Parameters {
             max_hint_age: self.max_hint_age,
             batch_bytes: self.batch_bytes,
             maintenance_rows: self.maintenance_rows,
+            backfill_bytes: self.backfill_bytes,
             verify_interval: self.verify_interval,
             // The clients check how conditional writes merge.
             requires_single_winner: false,

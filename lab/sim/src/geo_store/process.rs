@@ -69,6 +69,7 @@ impl World {
 
     pub(super) fn new_process(&mut self, at: usize) -> Process {
         let store = self.open_store(at);
+        self.invalidate_indexes(at, &store);
         let (machine, now) = (&self.kind.machines[at], self.now_on(at));
         let actor = self.rng.u64(..);
         let config = self.kind.parameters.node_config(at, actor);
@@ -85,7 +86,7 @@ impl World {
             node.step(Input::DiskFull(machine.is_disk_full), now)?;
             Ok(node)
         });
-        let process = Process {
+        let mut process = Process {
             actor,
             node: opened.unwrap_or_else(|error| panic!("recovery: n-{at} does not start: {error}")),
             store,
@@ -97,6 +98,9 @@ impl World {
             repair_bytes: 0,
             recovered_alone: Default::default(),
         };
+        let is_unindexed = process.node.replica().unindexed_partitions() > 0;
+        self.counters
+            .add_if("starts that backfill indexes", is_unindexed);
         for partition in 0..self.kind.updates.len() {
             let all = self.kind.updates[partition].all.clone();
             self.kind.record_missed(
@@ -298,7 +302,8 @@ impl World {
     }
 
     /// Adds a process's totals to the coverage counters.
-    pub(super) fn count_totals(&mut self, at: usize, process: &Process) {
+    pub(super) fn count_totals(&mut self, at: usize, process: &mut Process) {
+        let limits = process.node.replica().limit_counts();
         let totals = process.node.status(self.now_on(at)).counters;
         assert_eq!(
             totals.malformed_messages, 0,
@@ -313,6 +318,21 @@ impl World {
                 "interrupted exchanges continued",
                 totals.anti_entropy_continuations,
             ),
+            ("deletions that hid their key", limits.hidden_deletions),
+            (
+                "deletions that deferred the tombstones of counters",
+                limits.deferred_resets,
+            ),
+            ("hidden counters reset in a merge", limits.resets_in_merges),
+            (
+                "writes to an expired key at its limit of masks",
+                limits.expiries_at_max_masks,
+            ),
+            (
+                "collections ordered without an index",
+                limits.unindexed_orders,
+            ),
+            ("indexes that a request waited for", limits.awaited_indexes),
         ] {
             if count > 0 {
                 self.counters.add_many(what, count as u32);

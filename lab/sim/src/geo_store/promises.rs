@@ -78,12 +78,6 @@ impl World {
     }
 
     fn check_promised_tags(&mut self, at: usize, key: usize) {
-        // A truncated store may get a counter's fold without the earlier one, and then counts a total
-        // twice until the repair ends. Its member refuses reads meanwhile, which `repair` checks.
-        let repair = self.kind.repair.as_ref();
-        if repair.is_some_and(|it| it.at == at && !it.is_done) {
-            return;
-        }
         let name = self.kind.keys[key].name.clone();
         let command = Command::Key {
             key: name.clone(),

@@ -44,6 +44,9 @@ const MAINTENANCE_ROWS: usize = 16 << 10;
 const VERIFY_INTERVAL: Duration = Duration::from_secs(3600);
 const MIN_TOMBSTONE_RUN: usize = 16;
 const CHUNK_ROWS: usize = 1024;
+const MAX_MASKS: usize = 16;
+const MAX_UNINDEXED_ROWS: usize = 128;
+const BACKFILL_BYTES: usize = 1 << 20;
 
 /// What the state machine needs from its process.
 pub struct Environment {
@@ -225,6 +228,9 @@ pub fn node_config(settings: &MemberSettings) -> anyhow::Result<Config> {
             min_tombstone_run: MIN_TOMBSTONE_RUN,
             chunk_rows: CHUNK_ROWS,
             max_deleted_bytes: MAX_DELETED_BYTES,
+            max_reset_bytes: MAX_DELETED_BYTES,
+            max_masks: MAX_MASKS,
+            max_unindexed_rows: MAX_UNINDEXED_ROWS,
             change_log_bytes: usize::try_from(MemorySizes::of(settings).change_log_bytes)?,
         },
         request_timeout: Duration::from_millis(settings.request_timeout_ms),
@@ -233,6 +239,7 @@ pub fn node_config(settings: &MemberSettings) -> anyhow::Result<Config> {
         max_hint_age: Duration::from_millis(settings.max_hint_age_ms),
         batch_bytes: BATCH_BYTES,
         maintenance_rows: MAINTENANCE_ROWS,
+        backfill_bytes: BACKFILL_BYTES,
         verify_interval: VERIFY_INTERVAL,
         requires_single_winner: settings.single_winner,
     })

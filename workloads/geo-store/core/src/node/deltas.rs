@@ -49,6 +49,14 @@ impl<S: Read> Node<S> {
         numbers
     }
 
+    /// Queues the tombstones that the replica has written for hidden counters.
+    pub(super) fn replicate_resets(&mut self) {
+        for delta in self.replica.take_resets() {
+            let partition = self.replica.partition_of(&delta);
+            self.replicate(partition.expect("a local delta is valid"), &[delta]);
+        }
+    }
+
     /// Sends the queued deltas to the peers that are reachable. The others' stay queued as hints.
     pub(super) fn send_deltas(&mut self) {
         let now = self.now.monotonic;

@@ -7,15 +7,12 @@ use super::state::Node;
 use crate::api::Error;
 use crate::redis::Pipeline;
 
-/// The rows that are indexed per tick. All requests wait while a step runs.
-const STEP_BYTES: usize = 1 << 20;
-
 impl<S: Read> Node<S> {
     pub(super) fn backfill(&mut self) -> Result<(), StateError> {
         if self.is_disk_full {
             return Ok(());
         }
-        self.replica.backfill(STEP_BYTES)
+        self.replica.backfill(self.config.backfill_bytes)
     }
 
     /// Whether a pipeline may follow a parked one on the same connection, and use its key. Only in

@@ -50,6 +50,8 @@ pub struct Config {
     pub batch_bytes: usize,
     /// Rows that maintenance may visit per report round, over all partitions.
     pub maintenance_rows: usize,
+    /// The rows that the backfill of indexes reads per tick. All requests wait while it does.
+    pub backfill_bytes: usize,
     /// Under constant writes version vectors are never equal, so each partition is also compared
     /// with a peer's this often.
     pub verify_interval: Duration,

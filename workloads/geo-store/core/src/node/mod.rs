@@ -151,6 +151,7 @@ impl<S: Read> Node<S> {
             Input::Request(id, request) => return self.accept(Origin::Client(id), request, None),
             Input::Message(bytes) => {
                 let result = self.receive(bytes);
+                self.replicate_resets();
                 self.ignore_malformed(result)?;
             }
             Input::Disconnected(id) => {

@@ -25,12 +25,16 @@ impl<S: Read> Node<S> {
         let is_in_transit = !self.in_transit().is_empty();
         let knows_all_replicas = !self.has_unknown_replicas();
         for partition in self.all_partitions() {
+            let now_ms = self.now.unix_ms;
+            let is_resetting =
+                !is_in_transit && self.replica.reset_hidden_counters(partition, now_ms)?;
+            self.replicate_resets();
             if self.owned.contains(partition) {
                 self.observe_lag(partition);
                 if !is_in_transit {
                     self.maintain(partition)?;
                 }
-            } else if !is_in_transit {
+            } else if !is_in_transit && !is_resetting {
                 self.hand_off(partition);
             }
             let (at_ms, history) = (

@@ -178,8 +178,10 @@ impl<S: Read> Node<S> {
         rows: &Rows,
     ) -> Result<(), ReplicaError> {
         if rows.has_only_changes {
-            let now_ms = self.now.unix_ms;
-            return self.replica.merge_changes(partition, &rows.page, now_ms);
+            let theirs = rows.version.version();
+            return self
+                .replica
+                .merge_changes(partition, &rows.page, &theirs, self.now.unix_ms);
         }
         self.replica.note_pruned(partition, &rows.pruned());
         self.replica.merge_page(

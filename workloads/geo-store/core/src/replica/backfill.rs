@@ -21,8 +21,6 @@ use crate::causal::Partition;
 /// What a step is charged for passing a row, and for indexing it, besides its bytes.
 const SCAN_BYTES: usize = 16;
 const INDEX_BYTES: usize = 256;
-/// A request orders a collection of this many rows by itself instead of waiting for its index.
-const MAX_UNINDEXED_ROWS: usize = 128;
 
 impl<S: Read> Replica<S> {
     /// Indexes about `max_bytes` of rows. The call costs almost nothing if there is nothing to do.
@@ -117,10 +115,12 @@ impl<S: Read> Table<S> {
             return Err(ReplicaError::Unindexed);
         }
         let KeyRange { start, end } = collection.rows();
-        let (records, None) = self.records(&start, &end, MAX_UNINDEXED_ROWS)? else {
+        let (records, None) = self.records(&start, &end, self.max_unindexed_rows)? else {
+            self.limit_counts.awaited_indexes += 1;
             self.awaited.push_back(awaited);
             return Err(ReplicaError::Unindexed);
         };
+        self.limit_counts.unindexed_orders += 1;
         let mut keys = Vec::new();
         for Record { key, mut row, .. } in records {
             if let Some(Element::Ordered(key)) = collection.element(&key, &mut row, mask) {

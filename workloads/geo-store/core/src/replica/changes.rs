@@ -94,15 +94,17 @@ impl<S: Read> Replica<S> {
         })
     }
 
-    /// Merges a page of changes.
+    /// Merges a page of changes that a peer read when its version vector was `theirs`.
     pub fn merge_changes(
         &mut self,
         partition: Partition,
         page: &Page,
+        theirs: &VersionVector,
         now_ms: u64,
     ) -> Result<(), ReplicaError> {
         let input = versioned(&page.rows).ok_or(ReplicaError::Malformed)?;
-        self.join_rows(partition, input, &page.rows, now_ms)
+        let rows = self.checked_rows(partition, input, &page.rows)?;
+        self.join_rows(partition, rows, Some(theirs), now_ms)
     }
 
     fn search_listed(

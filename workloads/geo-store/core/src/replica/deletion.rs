@@ -8,14 +8,15 @@
 use bytes::Bytes;
 use quorate_store::{Read, StateError};
 
-use super::ReplicaError;
 use super::entry::Entry;
 use super::keys;
 use super::table::Record;
 use super::transaction::{DELTA_BYTES, Transaction};
+use super::{ReplicaConfig, ReplicaError};
 use crate::api::Error;
+use crate::causal::VersionVector;
 
-/// A server's [`super::ReplicaConfig::max_deleted_bytes`].
+/// A server's [`ReplicaConfig::max_deleted_bytes`] and [`ReplicaConfig::max_reset_bytes`].
 pub const MAX_DELETED_BYTES: usize = 4 << 20;
 /// Each further request may still write this fraction of it, because a small key is cheaper to
 /// delete than to hide. Beyond twice the limit, even a small collection is only hidden.
@@ -26,6 +27,13 @@ const STEP_DIVISOR: usize = 16;
 pub const DEFAULT_MAX_REMOVED_BYTES: usize = 16 << 20;
 
 type Matches<'a> = &'a dyn Fn(&Entry) -> bool;
+
+impl ReplicaConfig {
+    /// The tombstones that one step of a deletion writes in the background.
+    pub(super) fn deletion_step_bytes(&self) -> usize {
+        self.max_deleted_bytes.div_ceil(STEP_DIVISOR)
+    }
+}
 
 impl<S: Read> Transaction<'_, S> {
     /// Removes or hides all observed updates of the key.
@@ -70,10 +78,48 @@ impl<S: Read> Transaction<'_, S> {
         let before = self.saved_bytes;
         let next = self.delete_descendants(&record, &Bytes::new(), &|_| true, max_bytes)?;
         self.table.deleted_bytes += self.saved_bytes - before;
-        match next {
-            Some(_) => self.hide_deleted(),
-            None => self.delete_row(record, &|_| true),
+        if next.is_none() {
+            return self.delete_row(record, &|_| true);
         }
+        self.table.limit_counts.hidden_deletions += 1;
+        let dots = self.delete_unmaskable(&record)?;
+        self.hide_deleted(dots)
+    }
+
+    /// Deletes the rows for which a mask is no substitute, as far as memory allows. Returns the dots
+    /// that the mask needs for the other rows below `head`.
+    fn delete_unmaskable(&mut self, head: &Record) -> Result<VersionVector, StateError> {
+        let max_counter_bytes = 2 * self.config.max_deleted_bytes + self.config.max_reset_bytes;
+        let max_gap_bytes = max_counter_bytes.max(self.max_removed_bytes);
+        let mut dots = VersionVector::default();
+        let mut has_hidden_counters = false;
+        self.visit_descendants(head, &Bytes::new(), &mut |this, record| {
+            let entries = || record.row.expirable().filter(|it| this.is_removable(it));
+            // A concurrent increment would bring back a total that is only hidden.
+            let has_counter =
+                entries().any(|it| it.id.kind.is_counter() && it.id.actor != this.dot.actor);
+            // A listed dot also hides the earlier updates that this replica has not observed.
+            let follows_gap = entries().any(|it| !this.covers(it.dot()));
+            let deleted = this.table.deleted_bytes;
+            if has_counter && deleted < max_counter_bytes || follows_gap && deleted < max_gap_bytes
+            {
+                let before = this.saved_bytes;
+                this.delete_row(record, &|_| true)?;
+                this.table.deleted_bytes += this.saved_bytes - before;
+                this.seal_at(DELTA_BYTES);
+            } else {
+                has_hidden_counters |= has_counter;
+                entries().for_each(|it| dots.advance(it.dot()));
+            }
+            Ok(true)
+        })?;
+        if has_hidden_counters {
+            self.table.limit_counts.deferred_resets += 1;
+            let (partition, _) = self.config.layout.split(keys::bucket_of(&head.key));
+            let index = &mut self.table.indexes[usize::from(partition)];
+            index.resetting.insert(head.key.clone(), Bytes::new());
+        }
+        Ok(dots)
     }
 
     /// Removes the key's entries that match. If they are too many for one request, it removes only
@@ -96,7 +142,7 @@ impl<S: Read> Transaction<'_, S> {
         matches: Matches<'_>,
     ) -> Result<Option<Bytes>, StateError> {
         let head = self.head().clone();
-        let max_bytes = self.config.max_deleted_bytes.div_ceil(STEP_DIVISOR);
+        let max_bytes = self.config.deletion_step_bytes();
         if let Some(next) = self.delete_descendants(&head, from, matches, max_bytes)? {
             return Ok(Some(next));
         }
@@ -109,7 +155,7 @@ impl<S: Read> Transaction<'_, S> {
     }
 
     /// Stops once it has written `max_bytes`, and then returns the storage key of the next row.
-    fn delete_descendants(
+    pub fn delete_descendants(
         &mut self,
         record: &Record,
         from: &Bytes,

@@ -41,6 +41,28 @@ pub fn fold(row: &mut Row, kind: Kind, by: Dot, is_eligible: impl Fn(&Entry) -> 
     }
 }
 
+/// Whether the update `by` is a fold that builds on one which the `local` row lacks, as on a restored
+/// disk. The earlier fold's entries would then count both by themselves and in the carrier.
+pub fn skips_fold(local: &Row, delta: &Row, by: Dot) -> bool {
+    let known = |id| local.get(id).map_or(0, absorbed_entries);
+    let is_carrier = |entry: &&Entry| entry.absorbed.as_ref().is_some_and(|it| it.by == by);
+    let mut carriers = delta.entries.iter().filter(is_carrier);
+    carriers.any(|carrier| {
+        let is_removed = local.get(carrier.id).is_some_and(|it| it.removal.is_some());
+        let entries = delta.entries.iter();
+        let folded = entries.filter(|it| it.id.kind == carrier.id.kind && !it.is_live());
+        let expected = folded
+            .map(|it| known(it.id).saturating_add(1))
+            .fold(known(carrier.id), u64::saturating_add);
+        !is_removed && absorbed_entries(carrier) > expected
+    })
+}
+
+/// Whether an entry of the row carries a fold.
+pub fn has_fold(row: &Row) -> bool {
+    row.entries.iter().any(|it| it.absorbed.is_some())
+}
+
 fn absorbed_entries(entry: &Entry) -> u64 {
     entry
         .absorbed

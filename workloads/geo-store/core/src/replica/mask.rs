@@ -1,4 +1,4 @@
-//! The contents of a key that are hidden because they expired.
+//! The contents of a key that are hidden because they expired or were deleted.
 
 use super::entry::{Entry, Kind};
 use crate::causal::{Dot, VersionVector};

@@ -10,7 +10,7 @@
 use bytes::Bytes;
 use quorate_store::{Read, StateError};
 
-use super::entry::{Entry, Kind};
+use super::entry::Entry;
 use super::expiry::Role;
 use super::mask::Mask;
 use super::row::Row;
@@ -19,9 +19,15 @@ use super::transaction::Transaction;
 use crate::causal::VersionVector;
 use crate::planted::planted;
 
-/// Bounds the head row of a key that expires again and again while a replica is absent. The oldest
-/// masks stay, because they hide the contents that the absent replica knows.
-const MAX_MASKS: usize = 16;
+/// The time of a deletion's mask.
+const DELETED: u64 = 0;
+
+impl Entry {
+    /// Whether it is the mask of a deletion, which is never lifted.
+    pub fn is_deletion_mask(&self) -> bool {
+        self.role() == Some(Role::Mask) && self.time == DELETED
+    }
+}
 
 impl Mask {
     /// The mask of the key with this head row.
@@ -31,6 +37,15 @@ impl Mask {
             .expiries(Role::Mask)
             .filter(|mask| !is_lifted(head, mask))
         {
+            union.add(mask);
+        }
+        union
+    }
+
+    /// The part of a key's mask that its deletions have added.
+    pub fn of_deletions(head: &Row) -> Self {
+        let mut union = Self::default();
+        for mask in head.expiries(Role::Mask).filter(|it| it.is_deletion_mask()) {
             union.add(mask);
         }
         union
@@ -79,7 +94,8 @@ impl<S: Read> Transaction<'_, S> {
         if !self.uses_masks || self.has_changes() {
             return self.delete_key();
         }
-        if self.head().row.expiries(Role::Mask).count() >= MAX_MASKS {
+        if self.head().row.expiries(Role::Mask).count() >= self.config.max_masks {
+            self.table.limit_counts.expiries_at_max_masks += 1;
             let mask = self.head().row.mask.clone();
             let is_deleted = self.try_delete_matching(&|entry| {
                 !(mask.hides(entry)
@@ -94,31 +110,37 @@ impl<S: Read> Transaction<'_, S> {
         }
         let mut head = self.head().clone();
         head.row.remove_expiry(self.dot);
-        self.hide(head, time)
-    }
-
-    /// Hides what is left of a key that is too large to delete at once.
-    pub fn hide_deleted(&mut self) -> Result<(), StateError> {
-        // The mask must not list the dot of the request's later writes.
-        self.seal_at(0);
-        let mut head = self.head().clone();
-        // A counter may be large by its idempotency keys. Its totals need tombstones, because a
-        // concurrent increment would bring back a total that is only hidden.
-        head.row.remove(self.dot, |entry| {
-            entry.id.kind == Kind::Expiry || entry.id.kind.is_counter()
-        });
-        self.hide(head, 0)
-    }
-
-    /// Saves the head row with a mask for all of the key's contents.
-    fn hide(&mut self, mut head: Record, time: u64) -> Result<(), StateError> {
         let mut dots = VersionVector::default();
         self.visit_subtree(&head, &mut |row| {
             for entry in row.expirable() {
                 dots.advance(entry.dot());
             }
         })?;
-        let mut mask = self.expiry_entry(Role::Mask, time, &dots);
+        self.add_mask(head, time, &dots)
+    }
+
+    /// Hides what is left of a key that is too large to delete at once. `dots` covers the entries
+    /// below the head row.
+    pub fn hide_deleted(&mut self, mut dots: VersionVector) -> Result<(), StateError> {
+        // The mask must not list the dot of the request's later writes.
+        self.seal_at(0);
+        let mut head = self.head().clone();
+        head.row.remove(self.dot, |entry| {
+            !entry.id.kind.is_marker() && self.is_removable(entry)
+        });
+        for marker in head.row.expirable().filter(|it| self.is_removable(it)) {
+            dots.advance(marker.dot());
+        }
+        self.add_mask(head, DELETED, &dots)
+    }
+
+    fn add_mask(
+        &mut self,
+        mut head: Record,
+        time: u64,
+        dots: &VersionVector,
+    ) -> Result<(), StateError> {
+        let mut mask = self.expiry_entry(Role::Mask, time, dots);
         mask.id = head.row.free_id(mask.id);
         head.row.put(mask);
         self.save(&mut head)?;

@@ -8,8 +8,10 @@ use quorate_store::{Read, StateError};
 
 use super::codec::Decoder;
 use super::conflicts::Merge;
+use super::counter_reset::continued_counters;
 use super::encoding::{decode_rows, delta_header};
-use super::entry::Kind;
+use super::entry::{Entry, Kind};
+use super::fold::{has_fold, skips_fold};
 use super::row::Row;
 use super::table::{Record, malformed};
 use super::{Conflict, Delta, Replica, ReplicaError, keys};
@@ -23,6 +25,8 @@ const MAX_CONFLICTS: usize = 4096;
 pub struct Merged {
     record: Record,
     conflict: Option<Box<Conflict>>,
+    /// The counter entries that the merge has continued, as they were before.
+    continued: Vec<Entry>,
 }
 
 /// The size of a delta, or 0 if it only removes entries or sets expiry times.
@@ -48,22 +52,31 @@ impl<S: Read> Replica<S> {
         if is_applied {
             return Ok(());
         }
-        self.join_rows(partition, input, delta, now_ms)?;
+        let rows = self.checked_rows(partition, input, delta)?;
+        for (key, row) in rows.iter().filter(|(_, row)| has_fold(row)) {
+            // The delta counts as lost, so anti-entropy brings the whole row.
+            if skips_fold(&self.table.get(key.clone())?.row, row, dot) {
+                return Ok(());
+            }
+        }
+        self.join_rows(partition, rows, None, now_ms)?;
         self.versions[usize::from(partition)].record(dot);
         Ok(())
     }
 
-    /// Merges a peer's entries. An entry that they lack is left alone.
+    /// Merges a peer's entries. An entry that they lack is left alone, unless a fold may include it.
+    /// With `theirs`, each row is all that the peer had at that version.
     pub(super) fn join_rows(
         &mut self,
         partition: Partition,
-        input: Decoder<'_>,
-        source: &Bytes,
+        rows: Vec<(Bytes, Row)>,
+        theirs: Option<&VersionVector>,
         now_ms: u64,
     ) -> Result<(), ReplicaError> {
-        for (key, incoming) in self.checked_rows(partition, input, source)? {
+        for (key, incoming) in rows {
             let record = self.table.get(key)?;
-            if let Some(merged) = self.merge_row(partition, record, &incoming, None, now_ms) {
+            let theirs = theirs.filter(|_| has_fold(&incoming));
+            if let Some(merged) = self.merge_row(partition, record, &incoming, theirs, now_ms) {
                 self.store_merged(merged, now_ms)?;
             }
         }
@@ -143,7 +156,11 @@ impl<S: Read> Replica<S> {
             version,
         };
         let conflict = merge.conflict(now_ms).map(Box::new);
-        (conflict.is_some() || record.row != local).then_some(Merged { record, conflict })
+        (conflict.is_some() || record.row != local).then(|| Merged {
+            continued: continued_counters(&local, &record.row),
+            record,
+            conflict,
+        })
     }
 
     pub(super) fn store_merged(
@@ -151,6 +168,7 @@ impl<S: Read> Replica<S> {
         Merged {
             mut record,
             conflict,
+            continued,
         }: Merged,
         now_ms: u64,
     ) -> Result<(), StateError> {
@@ -166,7 +184,7 @@ impl<S: Read> Replica<S> {
         self.table.put(&mut record)?;
         let key = keys::user_key(&record.key).ok_or_else(|| malformed(&record.key))?;
         self.note_changed(crate::ring::hash(key));
-        Ok(())
+        self.reset_continued(record, continued, now_ms)
     }
 
     /// Merges the complete contents of a range: `rows` holds the peer's rows in it, in order.

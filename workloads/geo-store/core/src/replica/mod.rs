@@ -18,10 +18,10 @@
 //! | `entry`, `row`, `value`, `fold`, `clock` | the CRDT state, its join and its meaning |
 //! | `codec`, `encoding`, `keys`, `metadata` | the stored and replicated format |
 //! | `buffer`, `write_map`, `table`, `versions`, `schedule`, `tombstone_runs`, `change_log`, `prefetch` | buffered writes, batched reads, and the indexes in memory |
-//! | `validate`, `steps`, `transaction`, `reader`, `query`, `tree`, `deletion`, `counters`, `sets`, `registers`, `expiry`, `mask` | client requests |
+//! | `validate`, `steps`, `transaction`, `reader`, `query`, `tree`, `deletion`, `counters`, `sets`, `registers`, `expiry`, `mask`, `masking` | client requests |
 //! | `key_access`, `collections`, `float`, `decimal`, `journal`, `watched` | Redis commands |
 //! | `collection_index`, `rank_tree`, `backfill` | the stored counts and order of collections |
-//! | `merge`, `pages`, `changes`, `read_set`, `conflicts`, `maintain` | peers' data, and background work |
+//! | `merge`, `pages`, `changes`, `read_set`, `conflicts`, `maintain`, `counter_reset` | peers' data, and background work |
 //! | `location`, `relocate` | hash tags, and the move of keys that were stored without them |
 
 mod backfill;
@@ -34,6 +34,7 @@ mod collection;
 mod collection_index;
 mod collections;
 mod conflicts;
+mod counter_reset;
 mod counters;
 mod decimal;
 mod deletion;
@@ -99,8 +100,8 @@ pub use self::state::Replica;
 use self::table::Table;
 use self::transaction::Environment;
 pub use self::types::{
-    Conflict, ConflictKind, Delta, Executed, KeyCount, KeyCounts, KeyRange, Layout, Maintenance,
-    Page, ReplicaConfig, ReplicaError, ReplicaStats,
+    Conflict, ConflictKind, Delta, Executed, KeyCount, KeyCounts, KeyRange, Layout, LimitCounts,
+    Maintenance, Page, ReplicaConfig, ReplicaError, ReplicaStats,
 };
 pub(crate) use self::validate::validate as validate_steps;
 use self::versions::Versions;
@@ -120,6 +121,12 @@ impl Layout {
             None => Vec::new(),
         };
         Some((self.split(keys::bucket_of(key)).0, entries))
+    }
+
+    /// The storage keys without which a replica builds its indexes again, for checkers.
+    #[must_use]
+    pub fn index_checkpoints(self) -> Vec<Bytes> {
+        Vec::from_iter((0..self.partitions()).map(metadata::checkpoint_key))
     }
 }
 
@@ -157,6 +164,7 @@ impl<S: Read> Replica<S> {
             changed: Vec::new(),
             conflicts: Vec::new(),
             unlisted_conflicts: 0,
+            resets: Vec::new(),
             table: Table::open(buffer, config, &stable)?,
         })
     }
@@ -395,6 +403,12 @@ impl<S: Read> Replica<S> {
     #[must_use]
     pub fn unlisted_conflicts(&self) -> u64 {
         self.unlisted_conflicts
+    }
+
+    /// How often this process has reached the limits of its [`ReplicaConfig`].
+    #[must_use]
+    pub fn limit_counts(&self) -> LimitCounts {
+        self.table.limit_counts
     }
 
     /// The size of all partitions.

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use quorate_replication::HybridClock;
 
 use super::table::{Savepoint, Table};
-use super::types::{Conflict, ReplicaConfig};
+use super::types::{Conflict, Delta, ReplicaConfig};
 use super::versions::Versions;
 use super::watched::WatchedKeys;
 use crate::causal::{Dot, Partition};
@@ -27,6 +27,8 @@ pub struct Replica<S> {
     pub(super) changed: Vec<u64>,
     pub(super) conflicts: Vec<Conflict>,
     pub(super) unlisted_conflicts: u64,
+    /// See [`Replica::take_resets`].
+    pub(super) resets: Vec<Delta>,
 }
 
 /// What takes back one transaction on one key.

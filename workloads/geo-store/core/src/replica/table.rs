@@ -20,7 +20,7 @@ use super::mask::Mask;
 use super::row::Row;
 use super::schedule::Schedule;
 use super::tombstone_runs::TombstoneRuns;
-use super::{KeyCounts, Layout, ReplicaConfig, ReplicaStats, keys, metadata};
+use super::{KeyCounts, Layout, LimitCounts, ReplicaConfig, ReplicaStats, keys, metadata};
 use crate::api::DataType;
 use crate::causal::{Partition, VersionVector};
 use crate::partition_set::PartitionSet;
@@ -86,6 +86,8 @@ pub struct Index {
     pub schedule: Schedule,
     /// The head rows of the large keys that maintenance is deleting, and where it continues.
     pub deleting: BTreeMap<Bytes, Bytes>,
+    /// The same for the keys whose hidden counters may lack tombstones: see [`super::counter_reset`].
+    pub resetting: BTreeMap<Bytes, Bytes>,
     pub change_log: ChangeLog,
     pub checkpoint: Checkpoint,
     /// The checkpoint in the store.
@@ -101,6 +103,7 @@ impl Index {
             key_counts: KeyCounts::default(),
             schedule: Schedule::default(),
             deleting: BTreeMap::new(),
+            resetting: BTreeMap::new(),
             change_log: ChangeLog::new(change_log_bytes),
             checkpoint: Checkpoint::default(),
             saved_checkpoint: Checkpoint::default(),
@@ -215,6 +218,8 @@ pub struct Table<S> {
     /// A cache that reads fill.
     pub tombstone_runs: RefCell<TombstoneRuns>,
     pub min_tombstone_run: usize,
+    pub max_unindexed_rows: usize,
+    pub limit_counts: LimitCounts,
     /// The head rows and types of the collections whose index a request waits for.
     pub awaited: VecDeque<(Bytes, DataType)>,
     /// The size of the tombstones that deleted keys have added to the next batch.
@@ -245,6 +250,10 @@ impl<S: Read> Table<S> {
             let index = &mut indexes[usize::from(partition)];
             index.account(leaf, key, &row, value, hashed, u64::wrapping_add);
             index.note_write(leaf, key, &row, true);
+            if !Mask::of_deletions(&row).is_empty() {
+                let head = Bytes::copy_from_slice(key);
+                index.resetting.insert(head, Bytes::new());
+            }
             let stable = stable.get(usize::from(partition)).unwrap_or(&unknown);
             index.change_log.load(key, &row, stable);
             Ok(true)
@@ -256,6 +265,8 @@ impl<S: Read> Table<S> {
             indexes,
             tombstone_runs: RefCell::default(),
             min_tombstone_run: config.min_tombstone_run,
+            max_unindexed_rows: config.max_unindexed_rows,
+            limit_counts: LimitCounts::default(),
             awaited: VecDeque::new(),
             deleted_bytes: 0,
             has_redis_types: false,

@@ -120,7 +120,12 @@ impl<S: Read> Transaction<'_, S> {
         Ok(())
     }
 
+    /// Whether this replica has all the updates that an entry stands for.
     pub fn is_removable(&self, entry: &Entry) -> bool {
+        if entry.is_deletion_mask() {
+            // Without the mask, a deleted entry that arrives later would be visible.
+            return entry.listed_dots().all(|dot| self.covers(dot));
+        }
         !entry.id.kind.is_marker() || self.covers(entry.dot())
     }
 

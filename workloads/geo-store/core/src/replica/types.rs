@@ -48,9 +48,34 @@ pub struct ReplicaConfig {
     /// The tombstones that the requests of one batch write for the children of deleted keys. The
     /// rest is hidden, and deleted in steps. Not zero.
     pub max_deleted_bytes: usize,
+    /// The further tombstones that those requests write for other actors' counters, which a mask
+    /// cannot hide from a concurrent increment. The rest get theirs in steps.
+    pub max_reset_bytes: usize,
+    /// Bounds the head row of a key that expires again and again while a replica is absent. The
+    /// oldest masks stay, because they hide the contents that the absent replica knows. Not zero.
+    pub max_masks: usize,
+    /// A request orders a collection of this many rows by itself instead of waiting for its index.
+    pub max_unindexed_rows: usize,
     /// The memory for the keys of recently written rows, over all partitions. Anti-entropy finds
     /// older changes by a scan.
     pub change_log_bytes: usize,
+}
+
+/// How often a replica has reached the limits of its [`ReplicaConfig`], for checkers.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct LimitCounts {
+    /// Deletions that hid a part of their key.
+    pub hidden_deletions: u64,
+    /// Those of them that exceeded `max_reset_bytes`.
+    pub deferred_resets: u64,
+    /// Merges that wrote the tombstone of a hidden counter.
+    pub resets_in_merges: u64,
+    /// Writes to an expired key that had `max_masks`.
+    pub expiries_at_max_masks: u64,
+    /// Collections that a request ordered without an index.
+    pub unindexed_orders: u64,
+    /// Collections that exceeded `max_unindexed_rows`, so that a request waited for their index.
+    pub awaited_indexes: u64,
 }
 
 /// An encoded delta: one update's partition, dot and changed entries.

@@ -108,6 +108,7 @@ impl Cluster {
                 max_hint_age: Duration::from_secs(60),
                 batch_bytes: 64 << 10,
                 maintenance_rows: 16 << 10,
+                backfill_bytes: 1 << 20,
                 verify_interval: Duration::from_secs(3600),
                 requires_single_winner: false,
             };

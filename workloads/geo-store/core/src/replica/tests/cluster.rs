@@ -10,9 +10,9 @@ use super::harness::*;
 use super::specification::{Action, Event, Specification};
 use crate::api::{DataType, Operation};
 use crate::causal::{Actor, VersionVector};
-use crate::replica::Delta;
 use crate::replica::encoding::{decode_rows, delta_header};
 use crate::replica::entry::Entry;
+use crate::replica::{Delta, ReplicaConfig};
 
 pub const REPLICAS: usize = 3;
 
@@ -67,13 +67,20 @@ pub struct Cluster {
     actors: Vec<Actor>,
     /// Each delta, with its event unless maintenance made it.
     deltas: Vec<(Delta, Option<usize>)>,
+    /// The tombstones of hidden counters. They carry increments too, so only `deliver_all` sends them.
+    resets: Vec<Delta>,
 }
 
 impl Cluster {
-    pub fn new() -> Self {
+    pub fn new(max_deleted_bytes: usize, max_reset_bytes: usize) -> Self {
+        let config = |number: u64| ReplicaConfig {
+            max_deleted_bytes,
+            max_reset_bytes,
+            ..config(number << 32, LAYOUT)
+        };
         Self {
-            members: [1, 2, 3]
-                .map(|number| Member::open(CountingStore::default(), config(number << 32, LAYOUT))),
+            members: [1, 2, 3].map(|number| Member::open(CountingStore::default(), config(number))),
+            resets: Vec::new(),
             knowledge: Default::default(),
             history: Vec::new(),
             actors: Vec::new(),
@@ -133,14 +140,25 @@ impl Cluster {
             Input::Maintain { at, max_rows } => self.maintain(at, max_rows),
             Input::Settle { by_deltas } => self.settle(by_deltas)?,
         }
+        self.collect_resets();
         Ok(())
+    }
+
+    /// Returns whether there were any.
+    fn collect_resets(&mut self) -> bool {
+        let count = self.resets.len();
+        for member in &mut self.members {
+            self.resets.extend(member.replica.take_resets());
+        }
+        self.resets.len() > count
     }
 
     /// Checks that the replicas converge, that maintenance leaves no garbage, and that old deltas then change nothing.
     pub fn finish(&mut self) -> TestCaseResult {
         self.settle(self.history.len().is_multiple_of(2))?;
-        // A round removes one level of unused markers or folds a counter, and the next two prune the tombstones.
-        for _ in 0..10 {
+        // A round removes hidden contents, a mask or one level of unused markers, or folds a counter. The next two prune
+        // the tombstones.
+        for _ in 0..20 {
             (0..REPLICAS).for_each(|at| self.maintain(at, usize::MAX));
             self.deliver_all();
         }
@@ -181,9 +199,10 @@ impl Cluster {
     fn write(&mut self, at: usize, target: &str, operation: Operation, action: Action) {
         // An operation that fails or changes nothing is not part of the history.
         let executed = self.members[at].try_run(target, operation);
-        let Some(delta) = executed.ok().and_then(|mut executed| executed.deltas.pop()) else {
+        let deltas = executed.map_or_else(|_| Vec::new(), |it| it.deltas);
+        if deltas.is_empty() {
             return;
-        };
+        }
         let (position, known) = (self.history.len(), &mut self.knowledge[at].events);
         self.history.push(Event {
             target: format!("{target}/"),
@@ -192,7 +211,8 @@ impl Cluster {
         });
         known.insert(position);
         self.actors.push(self.members[at].actor());
-        self.deltas.push((delta, Some(position)));
+        self.deltas
+            .extend(deltas.into_iter().map(|delta| (delta, Some(position))));
     }
 
     fn deliver(&mut self, to: usize, index: usize) {
@@ -201,6 +221,9 @@ impl Cluster {
         let Some(position) = *position else {
             return;
         };
+        // A replica knows an event wholly or not at all.
+        let parts = self.deltas.iter().filter(|it| it.1 == Some(position));
+        self.members[to].apply(parts.map(|(delta, _)| delta));
         // An increment's delta is cumulative, so it also delivers its actor's earlier increments of that counter.
         let counter = |at: usize| match self.history[at].action {
             Action::Increment(data_type, _) => {
@@ -216,6 +239,10 @@ impl Cluster {
     fn deliver_all(&mut self) {
         for member in &mut self.members {
             member.apply(self.deltas.iter().rev().map(|(delta, _)| delta));
+        }
+        self.collect_resets();
+        for member in &mut self.members {
+            member.apply(&self.resets);
         }
     }
 
@@ -250,6 +277,10 @@ impl Cluster {
         {
             knowledge.frontier = stable;
         }
+        if max_rows.is_multiple_of(2) {
+            let replica = &mut member.replica;
+            replica.reset_hidden_counters(0, member.now_ms).unwrap();
+        }
         let deltas = member.maintain(&knowledge.frontier, (at == 0).then_some(&running), max_rows);
         self.deltas
             .extend(deltas.into_iter().map(|delta| (delta, None)));
@@ -259,8 +290,13 @@ impl Cluster {
         if by_deltas {
             self.deliver_all();
         } else {
-            for (to, from) in [(0, 1), (0, 2), (1, 0), (2, 0)] {
-                self.pull(to, from, true);
+            loop {
+                for (to, from) in [(0, 1), (0, 2), (1, 0), (2, 0)] {
+                    self.pull(to, from, true);
+                }
+                if !self.collect_resets() {
+                    break;
+                }
             }
         }
         for knowledge in &mut self.knowledge {

@@ -31,6 +31,9 @@ pub fn config(actor: Actor, layout: Layout) -> ReplicaConfig {
         min_tombstone_run: 1,
         chunk_rows: 1024,
         max_deleted_bytes: crate::replica::MAX_DELETED_BYTES,
+        max_reset_bytes: crate::replica::MAX_DELETED_BYTES,
+        max_masks: 16,
+        max_unindexed_rows: 128,
         change_log_bytes: 64 << 10,
     }
 }
@@ -82,7 +85,10 @@ impl Member {
 
     /// Restarts on another store, with a new actor.
     pub fn restore(&mut self, store: CountingStore) {
-        let config = config(self.actor() + 1, self.replica.config.layout);
+        let config = ReplicaConfig {
+            actor: self.actor() + 1,
+            ..self.replica.config
+        };
         *self = Self {
             now_ms: self.now_ms,
             ..Self::open(store, config)

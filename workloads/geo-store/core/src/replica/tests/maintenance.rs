@@ -125,6 +125,33 @@ fn only_stable_entries_of_stopped_actors_are_folded_and_only_once() {
 }
 
 #[test]
+fn a_disk_that_missed_a_pruned_fold_counts_no_total_twice() {
+    let [mut a, mut restored] = members();
+    for by in [1, 2] {
+        restored.apply([&a.write("n", increment(by))]);
+        a.restart();
+    }
+    assert_eq!(a.clean().len(), 1);
+    restored.apply([&a.write("n", increment(4))]);
+    a.restart();
+    let second_fold = a.clean();
+    assert_eq!(second_fold.len(), 1);
+    a.prune();
+    restored.apply(&second_fold);
+    assert_eq!(restored.show("n"), "7");
+
+    let ranges = [a.replica.command_range(&command("n", []))];
+    let changes = a
+        .replica
+        .read_changes(0, &ranges, &restored.version(), 1000);
+    restored
+        .replica
+        .merge_changes(0, &changes.unwrap().page, &a.version(), START_MS)
+        .unwrap();
+    assert_eq!(restored.show("n"), "7");
+}
+
+#[test]
 fn a_delete_that_is_concurrent_with_a_fold_removes_the_folded_sum() {
     let [mut a, mut b] = members();
     for by in [1, 2, 4] {

@@ -10,6 +10,7 @@ mod expiry;
 mod expiry_specification;
 mod floats;
 pub mod harness;
+mod hidden_deletions;
 pub mod indexes;
 mod large_keys;
 mod maintenance;

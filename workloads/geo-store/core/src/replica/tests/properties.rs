@@ -8,6 +8,7 @@ use strum::VariantArray;
 
 use super::cluster::{Cluster, Input, REPLICAS};
 use crate::api::DataType;
+use crate::replica::MAX_DELETED_BYTES;
 use crate::replica::entry::Entry;
 
 /// A schedule on a few targets and types, so that its operations meet.
@@ -45,7 +46,10 @@ fn join(a: &Entry, b: &Entry) -> Entry {
 }
 
 fn check(schedule: Vec<Input>) -> TestCaseResult {
-    let mut cluster = Cluster::new();
+    check_on(Cluster::new(MAX_DELETED_BYTES, MAX_DELETED_BYTES), schedule)
+}
+
+fn check_on(mut cluster: Cluster, schedule: Vec<Input>) -> TestCaseResult {
     for input in schedule {
         cluster.step(input)?;
     }
@@ -72,6 +76,14 @@ proptest! {
     #[test]
     fn any_schedule_reaches_the_specified_values(schedule in schedules()) {
         check(schedule)?;
+    }
+
+    #[test]
+    fn deletions_that_hide_their_keys_reach_the_same_values(
+        schedule in schedules(),
+        max_reset_bytes in select(vec![0, MAX_DELETED_BYTES]),
+    ) {
+        check_on(Cluster::new(1, max_reset_bytes), schedule)?;
     }
 }
 

@@ -59,7 +59,7 @@ fn a_page_of_changes_has_the_dependencies_of_an_unchanged_head_row() {
     let ranges = [a.replica.command_range(&command("k", []))];
     let changes = a.replica.read_changes(0, &ranges, &b.version(), 1000);
     b.replica
-        .merge_changes(0, &changes.unwrap().page, START_MS)
+        .merge_changes(0, &changes.unwrap().page, &a.version(), START_MS)
         .unwrap();
     assert_eq!(b.show("k"), "[y]");
     assert!(observed(&mut b, "k").iter().any(|(_, dot)| dot == CAUSE));
