@@ -112,8 +112,10 @@ impl World {
         }
         let keys = (0..records).map(|index| self.now() + if long_copies { index } else { 0 });
         let keys = Vec::from_iter(keys.map(|key| key.to_string()));
+        let now = self.now();
         let records = keys.iter().enumerate().map(|(index, key)| NewRecord {
-            timestamp: 0,
+            // Out of order, so that a deleted record may have the largest timestamp.
+            timestamp: (now / ms(4) + (now + 37 * index as u64) % 61) as i64,
             key: Some(key.as_bytes()),
             value: (!long_copies || index > 0).then_some(key.as_bytes()),
         });

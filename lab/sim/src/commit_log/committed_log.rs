@@ -44,6 +44,8 @@ pub struct Entry {
     pub committed_at: Time,
     /// The highest timestamp of its batch.
     pub timestamp: Millis,
+    /// Its own timestamp.
+    pub created_at: Millis,
     /// Its own offset, or that of its transaction's commit marker.
     visible_from: Option<Offset>,
 }
@@ -135,6 +137,7 @@ impl CommittedLog {
                 value: record.value.map(|it| buffer.slice_ref(it)),
                 committed_at: now,
                 timestamp: header.max_timestamp,
+                created_at: record.timestamp,
                 visible_from: (!header.is_transactional()).then_some(record.offset),
             });
         }

@@ -21,7 +21,7 @@ pub const FIRST_CONNECTION: usize = bulk::CONNECTION - CONSUMERS - 1;
 /// The consumer that subscribes to a pattern, and the static member.
 const WITH_PATTERN: usize = 1;
 const STATIC: usize = 2;
-const GROUP: &str = "consumers";
+pub const GROUP: &str = "consumers";
 /// The administrator's topic and group.
 const EPHEMERAL: &str = "ephemeral";
 const REQUEST_TIMEOUT: Time = ms(200);

@@ -116,6 +116,13 @@ impl Kind for CommitLog {
         "declared replication factors reached",
         "declared replication factors refused",
         "declared replication factors without a move",
+        "groups deleted",
+        "group offsets deleted",
+        "deletions in an active group refused",
+        "deletions by retention.bytes",
+        "records found by timestamp",
+        "transactions aborted by an administrator",
+        "invalid aborts refused",
     ];
     const OPERATIONS: &[&str] = &[
         ELECTION,
@@ -344,6 +351,7 @@ impl Kind for CommitLog {
             bulk: Default::default(),
             consumers: Default::default(),
             classic_group: Default::default(),
+            offset_deletion: Default::default(),
             transactions: Default::default(),
             users: Default::default(),
             declared_factor: None,
@@ -401,6 +409,9 @@ impl Kind for CommitLog {
         }
         if world.kind.parameters.group.is_some() {
             world.after(start, Event::GroupClients);
+        }
+        if world.kind.parameters.deletes_offsets {
+            world.after(start, Event::OffsetDeletion);
         }
         if world.kind.parameters.transactions {
             for client in 0..transactions::state::CLIENTS {
@@ -476,6 +487,7 @@ impl Kind for CommitLog {
                 ..
             } => world.on_classic_response(connection, frame),
             Event::GroupClients => world.step_group_clients(),
+            Event::OffsetDeletion => world.step_offset_deletion(),
             Event::Client { client } => world.step_client(client),
             Event::Request {
                 client,

@@ -16,6 +16,7 @@
 //! | `classic_group` | a consumer group of the classic protocol |
 //! | `groups` | a KIP-848 consumer group, and the deletion of topics with committed offsets |
 //! | `classic_consumer` | the classic members of that group, when it is mixed |
+//! | `offset_deletion` | `DeleteGroups` and `OffsetDelete` |
 //! | `transactions` | transactional producers, their consumer and their invariants |
 //! | `users` | stored SCRAM users and their logins |
 //! | `declarations` | edits of a declared replication factor |
@@ -53,6 +54,7 @@ mod kind;
 mod liveness;
 mod maintenance;
 mod metadata;
+mod offset_deletion;
 mod oracle;
 mod parameters;
 mod plan;

@@ -96,6 +96,12 @@ pub struct Parameters {
     pub offsets_retention: Option<Time>,
     /// Retention deletes the records of transactions as early as it may.
     pub expires_transactions: bool,
+    /// Set if it does so by `retention.bytes`, and not by age.
+    pub retention_bytes: Option<u64>,
+    /// An administrator aborts open transactions with `WriteTxnMarkers`.
+    pub aborts_transactions: bool,
+    /// An administrator deletes a group and its offsets.
+    pub deletes_offsets: bool,
     /// When the newest feature level is enabled. Until then the cluster is one lower.
     pub upgrade_at: Time,
     /// An administrator scales the cluster, changes topics and restarts brokers.
@@ -287,6 +293,9 @@ impl Parameters {
             member_restarts: rng.u8(..4) > 0,
             offsets_retention: (!transactions && rng.bool()).then(|| ms(rng.u64(100..500))),
             expires_transactions: transactions && rng.u8(..5) == 0,
+            retention_bytes: None,
+            aborts_transactions: false,
+            deletes_offsets: false,
             upgrade_at: if upgrades { ms(rng.u64(500..1200)) } else { 0 },
             administration,
             stored_users,
@@ -326,6 +335,11 @@ impl Parameters {
             tuning.max_response_bytes = tuning.max_response_bytes.min(max);
             tuning.max_partition_bytes = tuning.max_partition_bytes.min(max);
         }
+        if parameters.expires_transactions && rng.bool() {
+            parameters.retention_bytes = Some(draw_size(rng, 2048) as u64);
+        }
+        parameters.aborts_transactions = transactions && rng.u8(..4) == 0;
+        parameters.deletes_offsets = parameters.commits_offsets && rng.u8(..3) == 0;
         parameters
     }
 }

@@ -21,7 +21,7 @@ use super::state::{
     TRANSACTION_END, TRUNCATION, World,
 };
 use super::users::state::Login;
-use super::{bulk, users};
+use super::{bulk, offset_deletion, users};
 use crate::harness::{Phase, metered};
 use crate::queue::{Time, ms};
 
@@ -273,6 +273,10 @@ impl World {
             }
             if client == bulk::CONNECTION {
                 self.on_bulk_response(at, frame);
+                continue;
+            }
+            if client == offset_deletion::CONNECTION {
+                self.on_deletion_response(frame);
                 continue;
             }
             if client == users::CONNECTION {

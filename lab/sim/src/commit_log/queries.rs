@@ -3,13 +3,13 @@
 
 use quorate_commit_log_core::coordinator_partition;
 use quorate_kafka::apis::*;
-use quorate_kafka::{ErrorCode, NewRecord, ProducerStamp, READ_COMMITTED, build_batch};
+use quorate_kafka::{Batch, ErrorCode, NewRecord, ProducerStamp, READ_COMMITTED, build_batch};
 
 use super::client::state::{GROUP, TOPIC};
 use super::codec::{decode_value, encode_value};
-use super::committed_log::CommittedLog;
+use super::committed_log::{CommittedLog, LogSlice};
 use super::state::{Event, World};
-use super::transactions;
+use super::{bulk, transactions};
 use crate::harness::Phase;
 use crate::queue::ms;
 
@@ -36,13 +36,18 @@ impl World {
             .rng
             .u64(..ms(if self.phase == Phase::Faults { 20 } else { 80 }));
         self.after(pause, Event::Queries);
+        if self.kind.parameters.aborts_transactions {
+            self.abort_as_admin();
+        }
         let index = self.rng.i32(0..self.kind.parameters.partitions);
-        match self.rng.u8(..6) {
+        match self.rng.u8(..7) {
             0 => self.query_latest_offset(TOPIC, index),
             1 => self.query_latest_offset(transactions::TOPIC, index),
             2 => self.query_epoch_end(index),
             3 => self.resend_batch(index),
             4 => self.query_group_offset(GROUP, TOPIC),
+            5 if self.kind.parameters.bulk_client => self.query_timestamp(bulk::TOPIC, 0),
+            5 => self.query_timestamp(TOPIC, index),
             _ => {
                 let group = self
                     .rng
@@ -94,6 +99,58 @@ impl World {
                 || (leader_epoch, response.offset) == (epoch, expected),
             "ListOffsets: {request:?} gets {response:?} at offset {expected} in epoch {epoch}"
         );
+        Some(())
+    }
+
+    /// A lookup finds the first committed record at or after a time, or the first with the largest
+    /// timestamp (KIP-734). It skips the records that were deleted or compacted away.
+    fn query_timestamp(&mut self, topic: &str, index: i32) -> Option<()> {
+        let at = self.current_leader(topic, index)?;
+        let id = self.kind.metadata.partition_id(topic, index).ok()?;
+        let (committed, log) = (self.kind.logs.get(&id)?, self.log(at, id)?);
+        // A new leader refuses lookups until it has established its high watermark.
+        let end = committed.end().min(log.end_offset());
+        let slice = LogSlice::read(log, log.start_offset()..end)?;
+        let records: Vec<_> = Batch::all(&slice.batches)
+            .flat_map(|batch| batch.records().flatten())
+            .filter(|it| slice.offsets.contains(&it.offset))
+            .map(|it| (committed.entries[it.offset as usize].created_at, it.offset))
+            .collect();
+        let max = records.iter().map(|it| it.0).max().unwrap_or(0);
+        let (timestamp, since) = if self.rng.u8(..4) == 0 {
+            (ListOffsetsPartition::MAX_TIMESTAMP, max)
+        } else {
+            let time = self.rng.i64(0..=max + 10);
+            (time, time)
+        };
+        let request = ListOffsetsRequest {
+            replica: -1,
+            isolation: 0,
+            topics: vec![ListOffsetsTopic {
+                name: topic.into(),
+                partitions: vec![ListOffsetsPartition {
+                    index,
+                    leader_epoch: -1,
+                    timestamp,
+                }],
+            }],
+        };
+        let response = self
+            .query(at, 7, &request)?
+            .topics
+            .pop()?
+            .partitions
+            .pop()?;
+        if response.error == ErrorCode::NONE {
+            let expected = records.into_iter().find(|it| it.0 >= since);
+            assert_eq!(
+                (response.timestamp, response.offset),
+                expected.unwrap_or((-1, -1)),
+                "ListOffsets: the timestamp and the offset for {request:?}"
+            );
+            self.counters
+                .add_if("records found by timestamp", expected.is_some());
+        }
         Some(())
     }
 
@@ -228,7 +285,7 @@ impl World {
     }
 
     /// A coordinator serves the last committed offset, and no stable one during a transaction.
-    fn query_group_offset(&mut self, group: &str, topic: &str) -> Option<()> {
+    pub(super) fn query_group_offset(&mut self, group: &str, topic: &str) -> Option<()> {
         let at = self.current_leader("__consumer_offsets", coordinator_partition(group))?;
         let request = OffsetFetchRequest {
             group: group.into(),

@@ -72,7 +72,7 @@ impl World {
                     let item = view.id.topic as u64 ^ view.id.index as u64;
                     self.count_transfer(at, "the log with hash", item);
                 }
-                Some(_) => {}
+                Some(before) => self.check_retained_bytes(before, view),
             }
             if self
                 .kind

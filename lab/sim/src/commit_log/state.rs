@@ -51,6 +51,7 @@ pub struct CommitLog {
     pub(super) bulk: BulkClient,
     pub(super) consumers: Consumers,
     pub(super) classic_group: ClassicGroup,
+    pub(super) offset_deletion: OffsetDeletion,
     pub(super) transactions: Transactions,
     pub(super) users: StoredUsers,
     /// The declared replication factor of the clients' topic.
@@ -123,6 +124,8 @@ pub(crate) enum Event {
     Bulk,
     /// A client of the group coordinator sends its next request.
     GroupClients,
+    /// The offsets of a group without members are committed or deleted.
+    OffsetDeletion,
     /// A leader is asked for something that the committed log determines.
     Queries,
     /// A stored user is changed or logs in.
@@ -221,6 +224,25 @@ pub struct BulkClient {
     pub(super) allows_unclean_election: bool,
     /// Whether a follower was stopped until the end of the faults.
     pub(super) has_stopped_follower: bool,
+}
+
+/// The administrator who deletes a group's offsets.
+#[derive(Default)]
+pub struct OffsetDeletion {
+    /// The correlation id of the latest request. A commit also uses it as its offset.
+    pub(super) number: i32,
+    pub(super) latest: Option<DeletionRequest>,
+    /// The latest acknowledged offset of partition 0, unless its deletion was requested since.
+    pub(super) acknowledged: Option<i64>,
+}
+
+/// `stored` is the committed offset of partition 0 when the request was sent.
+#[derive(Clone, Copy)]
+pub enum DeletionRequest {
+    Commit,
+    Group { stored: i64 },
+    Offset { stored: i64 },
+    OtherOffset,
 }
 
 pub(super) const CONSUMERS: usize = 3;

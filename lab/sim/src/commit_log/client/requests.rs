@@ -86,11 +86,15 @@ impl Client {
         });
         let texts = |of: fn(u64) -> u64| values.iter().map(move |value| of(*value).to_string());
         let texts: Vec<_> = texts(key_of).zip(texts(|value| value)).collect();
-        let records = texts.iter().map(|(key, value)| NewRecord {
-            key: self.has_keys.then_some(key.as_bytes()),
-            value: (!self.has_keys || key != value).then_some(value.as_bytes()),
-            ..NewRecord::default()
-        });
+        let records = texts
+            .iter()
+            .zip(values)
+            .map(|((key, value), random)| NewRecord {
+                // Timestamps mostly grow, but are out of order within a batch and between producers.
+                timestamp: (4 * self.number + random % 61) as i64,
+                key: self.has_keys.then_some(key.as_bytes()),
+                value: (!self.has_keys || key != value).then_some(value.as_bytes()),
+            });
         let records = build_batch(&records.collect::<Vec<_>>(), stamp);
         let partition = ProducePartition {
             index: *partition,

@@ -7,16 +7,24 @@ use quorate_kafka::apis::{ConfigEntry, CreateTopicsRequest, NewTopic};
 
 use super::producer::{Step, TOPIC};
 use crate::commit_log::codec::encode;
-use crate::commit_log::state::World;
+use crate::commit_log::state::{ReplicaView, World};
 use crate::queue::ms;
 
-/// Creates the topic with a retention that every record has exceeded.
-pub fn create_topic() -> Bytes {
-    let settings =
-        [("cleanup.policy", "delete"), ("retention.ms", "1")].map(|(name, value)| ConfigEntry {
-            name: name.into(),
-            value: Some(value.into()),
-        });
+/// More than any batch of the topic, which may exceed a small segment.
+const MAX_BATCH_BYTES: u64 = 256;
+
+/// Creates the topic with a limit on its size, or else on an age that every record has exceeded.
+pub fn create_topic(retention_bytes: Option<u64>) -> Bytes {
+    let (age, bytes) = retention_bytes.map_or((1, -1), |bytes| (-1, bytes as i64));
+    let settings = [
+        ("cleanup.policy", "delete".into()),
+        ("retention.ms", age.to_string()),
+        ("retention.bytes", bytes.to_string()),
+    ];
+    let settings = settings.map(|(name, value): (&str, String)| ConfigEntry {
+        name: name.into(),
+        value: Some(value),
+    });
     let topics = vec![NewTopic {
         name: TOPIC.into(),
         partitions: -1,
@@ -64,9 +72,45 @@ impl World {
         );
     }
 
-    /// The liveness condition: retention has emptied every replica.
+    /// Checks that a leader's step has left at least `retention.bytes`, if it has deleted records.
+    pub(in crate::commit_log) fn check_retained_bytes(
+        &mut self,
+        before: ReplicaView,
+        view: ReplicaView,
+    ) {
+        if let Some(limit) = self.kind.parameters.retention_bytes
+            && before.start < view.start
+            && before
+                .led
+                .zip(view.led)
+                .is_some_and(|(old, new)| old.0 == new.0)
+            && self.kind.metadata.partition_id(TOPIC, view.id.index) == Ok(view.id)
+        {
+            assert!(
+                view.bytes >= limit,
+                "retention: less than {limit} bytes are left of {before:?}: {view:?}"
+            );
+            self.counters.add("deletions by retention.bytes");
+        }
+    }
+
+    /// Describes a leader that has a whole segment more than the limit, or a follower that keeps
+    /// what its leader has deleted.
+    fn excess_bytes(&self, index: i32, limit: u64) -> Option<String> {
+        let id = self.kind.metadata.partition_id(TOPIC, index).ok()?;
+        let log = self.log(self.current_leader(TOPIC, index)?, id)?;
+        let (start, bytes) = (log.start_offset(), log.bytes());
+        let max = limit + self.kind.parameters.segment_bytes + MAX_BATCH_BYTES;
+        (bytes > max || self.replica_ranges(index).any(|it| it.start < start))
+            .then(|| format!("retention keeps {bytes} bytes, or offsets below {start}"))
+    }
+
+    /// The liveness condition: retention has emptied every replica, or cut it to its size.
     pub(super) fn unexpired_records(&self) -> Option<String> {
         let parameters = &self.kind.parameters;
+        if let Some(limit) = parameters.retention_bytes {
+            return (0..parameters.partitions).find_map(|it| self.excess_bytes(it, limit));
+        }
         // A marker has its broker's timestamp, which can be hours ahead.
         let kept = (0..parameters.partitions)
             .filter(|it| parameters.expires_transactions && !self.has_future_timestamp(TOPIC, *it))

@@ -1,6 +1,7 @@
 //! Transactions in the CommitLog simulation: producers of both protocols, and a `read_committed` consumer. Every request has
 //! its own connection and follows the metadata of a random broker. Some arrive after their client has moved on.
 
+mod admin_abort;
 mod coordinator;
 mod expiry;
 pub(super) mod group_member;
@@ -236,7 +237,9 @@ impl World {
             .clone();
         if !metadata.has_transactions || !metadata.topics.contains_key(TOPIC) {
             let frame = match metadata.has_transactions {
-                true if self.kind.parameters.expires_transactions => expiry::create_topic(),
+                true if self.kind.parameters.expires_transactions => {
+                    expiry::create_topic(self.kind.parameters.retention_bytes)
+                }
                 true => encode(
                     0,
                     9,

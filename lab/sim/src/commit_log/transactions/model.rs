@@ -62,9 +62,17 @@ pub struct TransactionModel {
     pub ids: BTreeMap<String, TransactionalId>,
     /// The batches of each transaction, by producer id and number.
     pub writes: BTreeMap<(i64, u64), Vec<(PartitionId, Offset)>>,
+    /// The producer ids and epochs for which an administrator has requested an abort marker.
+    pub admin_aborts: BTreeSet<(i64, i16)>,
 }
 
 impl TransactionModel {
+    /// Whether the decision to abort a producer's transaction is committed, and not completed yet.
+    pub fn is_aborting(&self, producer: i64) -> bool {
+        let mut records = self.ids.values().map(|it| &it.record);
+        records.any(|it| it.producer == producer && it.state == PREPARE_ABORT)
+    }
+
     /// Checks a batch that is about to be appended to a committed log.
     pub fn on_commit(
         &mut self,
@@ -98,8 +106,11 @@ impl TransactionModel {
             } else {
                 PREPARE_ABORT
             };
+            let is_from_admin =
+                !marker.commits && self.admin_aborts.contains(&(marker.producer, marker.epoch));
             assert!(
-                (known.record.state, known.record.epoch) == (decision, marker.epoch),
+                known.record.state == decision
+                    && (known.record.epoch == marker.epoch || is_from_admin),
                 "transactions: {marker:?} is not the committed decision of {known:?}"
             );
         } else {
