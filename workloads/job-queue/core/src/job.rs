@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::files::AttemptFiles;
+use crate::job_message::{JobMessage, StopCause};
 use crate::pods::{ExternalPod, PodState};
 use crate::scheduler::{JobId, Millis, Requirements};
 use crate::spec::{JobSpec, Predecessor, is_default};
@@ -18,8 +19,6 @@ pub type WorkflowId = u64;
 const MAX_MESSAGE_BYTES: usize = 512;
 /// Fewer are what unrelated failures of nodes cause.
 const CRASHES_BEFORE_RUNNING_APART: u32 = 3;
-/// Starts the message of an attempt whose worker ended without reporting it.
-pub(crate) const EXPIRY_MESSAGE: &str = "the lease of worker ";
 
 /// Shortens a node's message, and removes its control characters.
 pub(crate) fn printable(message: &str) -> String {
@@ -163,7 +162,7 @@ pub(crate) struct PastAttempt {
     pub started_at: Millis,
     pub finished_at: Millis,
     pub outcome: Outcome,
-    pub message: String,
+    pub message: JobMessage,
 }
 
 /// An idempotency key, and a digest of the request that used it.
@@ -227,7 +226,7 @@ pub struct Job {
     pub(crate) exit_code: Option<i32>,
     /// Why it stopped or ended.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) message: String,
+    pub(crate) message: JobMessage,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) output: String,
     #[serde(skip_serializing_if = "is_default")]
@@ -256,7 +255,7 @@ impl Job {
         }
     }
 
-    pub(crate) fn finish(&mut self, state: JobState, message: String, now: Millis) {
+    pub(crate) fn finish(&mut self, state: JobState, message: JobMessage, now: Millis) {
         (self.state, self.message, self.finished_at) = (state, message, Some(now));
         (self.retry_at, self.nomination, self.is_suspended) = (None, Vec::new(), false);
     }
@@ -301,7 +300,7 @@ impl Job {
         let crashes = self
             .past_attempts
             .iter()
-            .filter(|it| it.message.starts_with(EXPIRY_MESSAGE));
+            .filter(|it| it.message.is(StopCause::LeaseExpired));
         self.losses >= limit
             && crashes.count() >= limit as usize
             && spec.image.is_none()

@@ -21,6 +21,7 @@ pub mod error;
 pub mod file_copies;
 pub mod files;
 pub mod job;
+mod job_message;
 pub mod log_buffer;
 pub mod machine;
 mod planted;

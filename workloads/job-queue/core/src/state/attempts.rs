@@ -1,9 +1,8 @@
 //! The life of an attempt: placement, stop, the exits of its ranks, and the decision to retry.
 
 use super::State;
-use super::cordons::DRAIN_MESSAGE;
-use super::rollout::ROLLOUT_MESSAGE;
-use crate::job::{Job, JobState, Lease, Outcome, PastAttempt, Rank, printable};
+use crate::job::{Job, JobState, Lease, Outcome, PastAttempt, Rank};
+use crate::job_message::JobMessage;
 use crate::planted::planted;
 use crate::proto::{Cause, Exit, ProcessId, Report};
 use crate::scheduler::{Decision, JobId, Millis, Slot, schedule};
@@ -74,9 +73,9 @@ impl State {
     }
 
     /// Tells the ranks of a running job to stop.
-    pub(super) fn stop(&mut self, id: JobId, reason: Outcome, message: String) {
+    pub(super) fn stop(&mut self, id: JobId, reason: Outcome, message: impl Into<JobMessage>) {
         if replaces_stop(self.job(id), reason) {
-            self.update(id, |job| set_stop(job, reason, &message));
+            self.update(id, |job| set_stop(job, reason, message.into()));
         }
     }
 
@@ -114,7 +113,7 @@ impl State {
         if let Some(exit) = report.exit {
             let is_worker_fault = !report.stopping && self.update_worker_health(id, &exit);
             let is_billed = !is_worker_fault || exit.code.is_some();
-            self.end_rank(id, exit, is_billed);
+            self.end_rank(id, exit, None, is_billed);
         }
     }
 
@@ -136,9 +135,15 @@ impl State {
         is_fault
     }
 
-    /// Ends a live rank, and its attempt if it was the last. `is_billed` is false if the worker
-    /// could not start it.
-    pub(super) fn end_rank(&mut self, id: ProcessId, mut exit: Exit, is_billed: bool) {
+    /// Ends a live rank, and its attempt if it was the last. `message` replaces the error of the
+    /// exit. `is_billed` is false if the worker could not start it.
+    pub(super) fn end_rank(
+        &mut self,
+        id: ProcessId,
+        mut exit: Exit,
+        message: Option<JobMessage>,
+        is_billed: bool,
+    ) {
         let job = self.job(id.job);
         // Only a planted bug ends an attempt before all of its ranks.
         let Some(lease) = &job.lease else { return };
@@ -149,16 +154,15 @@ impl State {
             lease.started_at
         };
         let outcome = rank_outcome(&mut exit, self.max_output_bytes(job));
-        if outcome == Outcome::Lost
-            && let Some(message) = self.rollout_message(&node)
-        {
-            exit.error = message;
-        }
+        let rollout = self
+            .rollout_message(&node)
+            .filter(|_| outcome == Outcome::Lost);
+        let message = (rollout.or(message)).unwrap_or_else(|| exit.error.as_str().into());
         let now = self.now;
         let max_losses = self.policy.max_lost_attempts;
         // One update for all of it, because each update rebuilds the job's index entries.
         let ended = self.update(id.job, |job| {
-            record_exit(job, id.rank, outcome, exit);
+            record_exit(job, id.rank, outcome, exit, message);
             if job.live_ranks().next().is_some() && !planted!(GangEndsWithFirstRank) {
                 return None;
             }
@@ -196,7 +200,7 @@ fn rank_outcome(exit: &mut Exit, max_output_bytes: usize) -> Outcome {
     outcome
 }
 
-fn record_exit(job: &mut Job, rank: u32, outcome: Outcome, exit: Exit) {
+fn record_exit(job: &mut Job, rank: u32, outcome: Outcome, exit: Exit, message: JobMessage) {
     // The owner of external Pods decides what the failure of one means for the others.
     let stops_others =
         outcome != Outcome::Succeeded && !job.is_external() && replaces_stop(job, outcome);
@@ -210,34 +214,33 @@ fn record_exit(job: &mut Job, rank: u32, outcome: Outcome, exit: Exit) {
         job.output = exit.output;
     }
     if stops_others {
-        set_stop(job, outcome, &exit.error);
+        set_stop(job, outcome, message);
         job.failed_rank = rank;
     }
 }
 
 /// The state and message with which an attempt ends its job. `None` if the job runs again.
-fn final_state(job: &Job, attempt: &PastAttempt, max_losses: u32) -> Option<(JobState, String)> {
+fn final_state(
+    job: &Job,
+    attempt: &PastAttempt,
+    max_losses: u32,
+) -> Option<(JobState, JobMessage)> {
     let state = match attempt.outcome {
         Outcome::Succeeded => JobState::Succeeded,
         Outcome::Cancelled => JobState::Cancelled,
         Outcome::DeadlineExceeded => JobState::Failed,
         Outcome::Preempted | Outcome::Suspended if job.is_batch_job() => return None,
         _ if job.failures > job.spec.retries || job.is_external() => JobState::Failed,
-        Outcome::Lost if job.losses >= max_losses && !is_maintenance(&attempt.message) => {
+        Outcome::Lost if job.losses >= max_losses && !attempt.message.is_maintenance() => {
             let message = format!(
                 "{} attempts were lost (scheduling.maxLostAttempts); the last: {}",
                 job.losses, attempt.message
             );
-            return Some((JobState::Failed, message));
+            return Some((JobState::Failed, message.into()));
         }
         _ => return None,
     };
     Some((state, attempt.message.clone()))
-}
-
-/// Whether a drain or a rollout ended the attempt. That counts against neither job nor node.
-fn is_maintenance(message: &str) -> bool {
-    message.starts_with(DRAIN_MESSAGE) || message.starts_with(ROLLOUT_MESSAGE)
 }
 
 /// The nodes that a retry avoids, in the order of their latest failures.
@@ -248,7 +251,7 @@ pub(super) fn failed_nodes(job: &Job) -> Vec<&String> {
             attempt.outcome,
             Outcome::Failed | Outcome::TimedOut | Outcome::Lost
         );
-        if has_failed && !is_maintenance(&attempt.message) {
+        if has_failed && !attempt.message.is_maintenance() {
             let node = attempt.failed_node.as_ref().unwrap_or(&attempt.node);
             nodes.retain(|earlier| *earlier != node);
             nodes.push(node);
@@ -265,10 +268,10 @@ fn replaces_stop(job: &Job, reason: Outcome) -> bool {
             .is_none_or(|first| reason.is_final() && !first.is_final())
 }
 
-fn set_stop(job: &mut Job, reason: Outcome, message: &str) {
+fn set_stop(job: &mut Job, reason: Outcome, message: JobMessage) {
     if let Some(lease) = &mut job.lease {
         lease.stop = Some(reason);
-        job.message = printable(message);
+        job.message = message.into_printable();
     }
 }
 
@@ -289,7 +292,7 @@ fn close_lease(job: &mut Job, now: Millis, finished_at: Millis) -> Option<PastAt
     let backoff =
         |first: Millis, earlier: u32| now + (first << earlier.min(16)).min(MAX_BACKOFF.max(first));
     match outcome {
-        Outcome::Succeeded => job.message.clear(),
+        Outcome::Succeeded => job.message = JobMessage::default(),
         Outcome::Failed | Outcome::TimedOut => {
             job.retry_at = Some(backoff(
                 job.spec.backoff_seconds.unwrap_or(1) * 1000,
@@ -297,7 +300,7 @@ fn close_lease(job: &mut Job, now: Millis, finished_at: Millis) -> Option<PastAt
             ));
             job.failures += 1;
         }
-        Outcome::Lost if is_maintenance(&job.message) => {}
+        Outcome::Lost if job.message.is_maintenance() => {}
         // The job itself may be what brings its nodes down.
         Outcome::Lost => {
             job.retry_at = Some(backoff(100, job.losses));

@@ -8,12 +8,11 @@ use super::rows::RowKey;
 use crate::api::{Caller, NodeVerb};
 use crate::error::{Error, Result, require};
 use crate::job::Outcome;
+use crate::job_message::{JobMessage, StopCause};
 use crate::pods::NODE_PREFIX;
 use crate::scheduler::Node;
 
 const MAX_DRAIN_SECONDS: u64 = 365 * 86_400;
-/// Begins the message of an attempt that a drain has stopped.
-pub(super) const DRAIN_MESSAGE: &str = "it was requeued by the drain of worker ";
 
 impl State {
     pub(super) fn change_node(
@@ -88,7 +87,7 @@ impl State {
             .filter(|(_, it)| it.drain_deadline.is_some_and(|at| at <= self.now));
         let ranks = due.flat_map(|(name, _)| self.ranks_on(name));
         for (id, node) in Vec::from_iter(ranks.map(|(id, _, rank)| (id.job, rank.node.clone()))) {
-            self.stop(id, Outcome::Lost, format!("{DRAIN_MESSAGE}{node}"));
+            self.stop(id, Outcome::Lost, JobMessage::new(StopCause::Drain, &node));
         }
     }
 

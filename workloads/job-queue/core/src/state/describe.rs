@@ -40,7 +40,7 @@ pub(super) fn job_summary(job: &Job) -> Value {
         "replicas": job.spec.replicas(),
         "state": job.shown_state(),
         "stopping": job.stop_reason(),
-        "message": job.message,
+        "message": job.message.to_string(),
         "attempt": job.attempt,
         "exitCode": job.exit_code,
         "nodes": Value::from_iter(lease.iter().flat_map(|lease| &lease.ranks).map(|rank| rank.node.as_str())),
@@ -62,7 +62,7 @@ pub(super) fn job_document(job: &Job) -> Value {
             "startedAt": timestamp(attempt.started_at),
             "finishedAt": timestamp(attempt.finished_at),
             "outcome": attempt.outcome,
-            "message": attempt.message,
+            "message": attempt.message.to_string(),
         })
     });
     let mut document = job_summary(job);
@@ -133,7 +133,7 @@ impl State {
                 }
                 explanation
             }
-            _ => blocked(None, job.message.clone(), None),
+            _ => blocked(None, job.message.to_string(), None),
         };
         json!({
             "id": job.id,

@@ -9,6 +9,7 @@ use super::graph::Size;
 use crate::api::Verb;
 use crate::error::{Error, Result, guard, require};
 use crate::job::{Idempotency, Job, JobState, Outcome};
+use crate::job_message::JobMessage;
 use crate::planted::planted;
 use crate::scheduler::{JobId, check_feasible};
 use crate::spec::JobSpec;
@@ -175,7 +176,7 @@ impl State {
             (job.is_suspended, job.nomination) = (is_suspended, Vec::new())
         });
         if is_suspended {
-            self.stop(id, Outcome::Suspended, "it was suspended".into());
+            self.stop(id, Outcome::Suspended, "it was suspended");
         }
     }
 
@@ -186,18 +187,18 @@ impl State {
             _ => (JobState::Failed, "its deadline passed"),
         };
         match self.job(id).state {
-            JobState::Running => self.stop(id, outcome, message.into()),
+            JobState::Running => self.stop(id, outcome, message),
             current if current.is_finished() => {}
             _ => {
-                self.finish(id, state, message.into());
+                self.finish(id, state, message);
                 self.advance_workflow_of(id);
             }
         }
     }
 
-    pub(super) fn finish(&mut self, id: JobId, state: JobState, message: String) {
+    pub(super) fn finish(&mut self, id: JobId, state: JobState, message: impl Into<JobMessage>) {
         let now = self.now;
-        self.update(id, |job| job.finish(state, message, now));
+        self.update(id, |job| job.finish(state, message.into(), now));
         self.notify_job(id);
     }
 
@@ -219,11 +220,7 @@ impl State {
             if self.job(id).deadline() == Some(at) {
                 self.abort(id, Outcome::DeadlineExceeded);
             } else if self.job(id).timeout_at() == Some(at) {
-                self.stop(
-                    id,
-                    Outcome::TimedOut,
-                    "it ran past its timeoutSeconds".into(),
-                );
+                self.stop(id, Outcome::TimedOut, "it ran past its timeoutSeconds");
             } else {
                 self.update(id, |job| job.retry_at = None);
             }

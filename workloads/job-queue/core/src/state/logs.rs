@@ -12,6 +12,11 @@ use crate::scheduler::JobId;
 use crate::storage::{delete_range, log_index_key, log_key, put};
 
 impl State {
+    /// Sets how much of each job's log is kept, for simulations.
+    pub fn limit_job_logs(&mut self, bytes: u64) {
+        self.max_job_log_bytes = Some(bytes);
+    }
+
     /// Stores the part of a rank's output that is new.
     pub(super) fn append_log(&mut self, id: ProcessId, report: &Report) {
         let (offset, bytes) = (report.log_offset, &report.log);
@@ -49,7 +54,8 @@ impl State {
                     offset.saturating_add(bytes.len() as u64);
             }
         });
-        self.trim_log(id.job, MAX_LOG_BYTES as u64);
+        let keep = self.max_job_log_bytes.unwrap_or(MAX_LOG_BYTES as u64);
+        self.trim_log(id.job, keep);
     }
 
     /// Deletes the chunks that lie wholly before the last `keep` bytes.

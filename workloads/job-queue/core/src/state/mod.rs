@@ -83,6 +83,8 @@ pub struct State {
     max_recent_bytes: Option<usize>,
     /// The memory that unfinished jobs may need. `None` if only the tenants' limits apply.
     max_unfinished_bytes: Option<usize>,
+    /// How much of each job's log is kept. `None` stands for [`crate::log_buffer::MAX_LOG_BYTES`].
+    max_job_log_bytes: Option<u64>,
     /// Whether retention or archiving may have more to do.
     is_history_due: bool,
     archive_progress: Option<ArchiveProgress>,

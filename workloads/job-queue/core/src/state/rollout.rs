@@ -1,15 +1,10 @@
 //! The leader's side of a worker rollout. The operator repeats its request to each new leader.
-//!
-//! An interrupted attempt has the rollout's ID in its message. That text is therefore a stored
-//! format, which must not change.
 
 use quorate_wire::job_queue::WorkerRollout;
 
 use super::State;
 use crate::job::{Job, Outcome};
-
-/// Begins the message of an attempt that a rollout has interrupted. The rollout's ID follows.
-pub(super) const ROLLOUT_MESSAGE: &str = "its worker was restarted by rollout ";
+use crate::job_message::{JobMessage, StopCause};
 
 impl State {
     /// Applies the operator's request.
@@ -41,17 +36,17 @@ impl State {
     }
 
     /// The message for an attempt that is lost on this worker, if the rollout restarts it.
-    pub(super) fn rollout_message(&self, worker: &str) -> Option<String> {
+    pub(super) fn rollout_message(&self, worker: &str) -> Option<JobMessage> {
         self.rollout
             .draining
             .contains(worker)
-            .then(|| format!("{ROLLOUT_MESSAGE}{}", self.rollout.id))
+            .then(|| JobMessage::new(StopCause::Rollout, &self.rollout.id))
     }
 
     pub(super) fn was_interrupted_by_rollout(&self, job: &Job) -> bool {
         job.past_attempts.iter().any(|attempt| {
             attempt.outcome == Outcome::Lost
-                && attempt.message.strip_prefix(ROLLOUT_MESSAGE) == Some(&self.rollout.id)
+                && attempt.message.rollout() == Some(self.rollout.id.as_str())
         })
     }
 }

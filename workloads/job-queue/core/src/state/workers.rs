@@ -9,7 +9,8 @@ use super::State;
 use super::jobs::digest;
 use super::rows::{RowKey, Rows, Worker};
 use crate::error::{Error, Result, require};
-use crate::job::{EXPIRY_MESSAGE, Job, Rank};
+use crate::job::{Job, Rank};
+use crate::job_message::{JobMessage, StopCause};
 use crate::proto::{Assignment, Exit, ProcessId, SyncRequest, SyncResponse};
 use crate::scheduler::{Millis, Node, workers_needed};
 use crate::spec::mount_names;
@@ -191,8 +192,9 @@ impl State {
             ""
         };
         for id in self.ranks_on(name).map(|(id, ..)| id).collect::<Vec<_>>() {
-            let exit = Exit::interrupted(format!("{EXPIRY_MESSAGE}{name} expired{cause}"));
-            self.end_rank(id, exit, true);
+            let detail = format!("{name} expired{cause}");
+            let message = JobMessage::new(StopCause::LeaseExpired, &detail);
+            self.end_rank(id, Exit::interrupted(detail), Some(message), true);
         }
         self.rows.workers.remove(name);
         self.silent_workers.remove(name);

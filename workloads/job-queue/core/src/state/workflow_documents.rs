@@ -70,7 +70,7 @@ impl State {
         let message = if job.state == JobState::Failed && !index.fails_workflow() {
             format!("tolerated: {}", job.message)
         } else {
-            job.message.clone()
+            job.message.to_string()
         };
         let failed = index.jobs_in(JobState::Failed).take(MAX_LISTED_FAILURES);
         let failed_items = failed.map(|id| self.job(id)).filter_map(|job| {
@@ -78,7 +78,7 @@ impl State {
                 "job": job.id,
                 "index": self.item_index(job)?,
                 "item": job.task.as_ref()?.item,
-                "message": job.message,
+                "message": job.message.to_string(),
             }))
         });
         Some(json!({

@@ -1,19 +1,19 @@
 //! What follows when the API server admits, changes or refuses the Pod of an `image` job.
 
-use crate::job::{Job, JobState, printable};
+use crate::job::{Job, JobState};
+use crate::job_message::{JobMessage, StopCause};
 use crate::pods::{CreatedPod, Placeholder, Refusal};
 use crate::proto::ProcessId;
 use crate::scheduler::{JobId, Millis, Requirements, check_feasible};
 use crate::state::State;
 
-const REFUSED: &str = "its Pod was refused: ";
 const MIN_RETRY_DELAY: Millis = 1000;
 const MAX_RETRY_DELAY: Millis = 60_000;
 
 impl Job {
     /// Whether a pending job waits for the API server, so that its start cannot be estimated.
     pub(crate) fn waits_for_admission(&self) -> bool {
-        self.message.starts_with(REFUSED)
+        self.message.is(StopCause::PodRefused)
     }
 }
 
@@ -56,7 +56,7 @@ impl State {
             return;
         }
         self.update(id.job, withdraw_placement);
-        let message = |reason| printable(&format!("{REFUSED}{reason}"));
+        let message = |reason: String| JobMessage::new(StopCause::PodRefused, &reason);
         match refusal {
             Refusal::Permanent(reason) => self.fail_unstarted(id.job, message(reason)),
             Refusal::Temporary(reason) => {
@@ -94,11 +94,11 @@ impl State {
         if let Err(reason) = check_feasible(&self.snapshot, &class) {
             let message =
                 format!("admission control, such as a LimitRange, enlarged its Pod: {reason}");
-            self.fail_unstarted(id, message);
+            self.fail_unstarted(id, message.into());
         }
     }
 
-    fn fail_unstarted(&mut self, id: JobId, message: String) {
+    fn fail_unstarted(&mut self, id: JobId, message: JobMessage) {
         self.finish(id, JobState::Failed, message);
         self.advance_workflow_of(id);
     }

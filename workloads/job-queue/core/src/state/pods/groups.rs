@@ -65,16 +65,12 @@ impl State {
                 self.stop(
                     job.id,
                     Outcome::Suspended,
-                    "its parallelism was raised, so it is queued again".into(),
+                    "its parallelism was raised, so it is queued again",
                 );
             }
         }
         for id in outdated {
-            self.finish(
-                id,
-                JobState::Cancelled,
-                "its Pods were changed or deleted".into(),
-            );
+            self.finish(id, JobState::Cancelled, "its Pods were changed or deleted");
         }
         for group in groups {
             let is_new = group

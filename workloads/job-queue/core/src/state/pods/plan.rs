@@ -32,7 +32,7 @@ impl State {
                     namespace: job.namespace.clone().unwrap_or_default(),
                     name: job.pods[0].name.clone(),
                     uid: job.pods[0].uid.clone(),
-                    stop: job.stop_reason().map(|_| job.message.clone()),
+                    stop: job.stop_reason().map(|_| job.message.to_string()),
                 });
             }
         }
@@ -96,7 +96,7 @@ impl State {
             node: rank.node.clone(),
             source,
             may_bind: job.is_external() || job.live_ranks().all(|(_, rank)| rank.pod_uid.is_some()),
-            stop: job.stop_reason().map(|_| job.message.clone()),
+            stop: job.stop_reason().map(|_| job.message.to_string()),
             is_preempted: job.stop_reason() == Some(Outcome::Preempted),
             token: job
                 .spec

@@ -67,7 +67,10 @@ fn a_failure_ends_a_long_chain_and_a_rerun_waits_again() {
             .unwrap();
     }
     fixture.exit(1, "");
-    assert_eq!(fixture.state.job(3000).message, "job 2999 did not succeed");
+    assert_eq!(
+        fixture.state.job(3000).message.to_string(),
+        "job 2999 did not succeed"
+    );
     fixture.change(1, Verb::Rerun).unwrap();
     assert_eq!(fixture.change(2, Verb::Rerun).unwrap()["state"], "Waiting");
 }

@@ -200,10 +200,6 @@ impl Peers {
             unavailable(format!(
                 "{peer} has not loaded the administrator's new token yet"
             ))
-        } else if error.problem.kind.ends_with("no-such-path") {
-            problem(Error::Conflict(format!(
-                "{peer} runs a release without files; finish the upgrade"
-            )))
         } else {
             error
         })
