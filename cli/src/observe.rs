@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 use quorate_console::{link_runbooks, write_observe_pages};
 use quorate_local::{
-    MonitoredResource, Node, monitored_resources, poll_error_budgets, scrape_targets,
+    MetricsServer, MonitoredResource, Node, monitored_resources, poll_error_budgets, scrape_targets,
 };
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
@@ -44,6 +44,7 @@ pub(crate) struct Observer {
     address: SocketAddr,
     address_file: PathBuf,
     process: Child,
+    operator_metrics: MetricsServer,
     /// The task that feeds SLO state to rollouts and autoscaling.
     slo_task: JoinHandle<()>,
     /// The specs from which the rules and dashboards were generated.
@@ -60,7 +61,9 @@ impl Observer {
         write_observe_pages(&page).with_context(|| format!("cannot write {}", page.display()))?;
         let address_file = node.dir.prometheus_address_file();
         fs::write(&address_file, address.to_string())?;
-        let (specs, scraped) = (specs(node), scrape_targets(node));
+        let operator_metrics =
+            MetricsServer::start(node).context("cannot serve the operator's metrics")?;
+        let (specs, scraped) = (specs(node), scrape_targets(node, &operator_metrics));
         write_rules(&folder, node, address)?;
         write(&folder, "scraped.json", &scraped)?;
         let configuration = json!({
@@ -93,6 +96,7 @@ impl Observer {
             address,
             address_file,
             process,
+            operator_metrics,
             slo_task: tokio::spawn(async move { poll_error_budgets(&watched_node, address).await }),
             specs,
             scraped,
@@ -120,7 +124,7 @@ impl Observer {
     }
 
     fn sync_config(&mut self, node: &Node) -> anyhow::Result<()> {
-        let scraped = scrape_targets(node);
+        let scraped = scrape_targets(node, &self.operator_metrics);
         if self.scraped != scraped {
             write(&self.folder, "scraped.json", &scraped)?;
             self.scraped = scraped;

@@ -44,6 +44,20 @@ tests:
     promql_expr_test:
       - { eval_time: 9m, expr: *ever }
 
+  - name: a symptom that outlasts the outage by a scrape resolves with it, and pages again only if it persists
+    interval: 30s
+    input_series:
+      - { series: *member, values: 1x20 }
+      - { series: *serving, values: 1 stale _x5 1x13 }
+      - { series: *is_down, values: _ 1x5 stale }
+      - { series: 'quorate_group_groups_led{namespace="default",pod="demo-rcl-0"}', values: 1 0x19 }
+    promql_expr_test:
+      - eval_time: 3m
+        expr: &no_leader 'count(ALERTS{alertname="QuorateNoLeader",alertstate="firing"})'
+        exp_samples: [{ labels: "{}", value: 1 }]
+      - { eval_time: 3m30s, expr: *no_leader }
+      - { eval_time: 7m, expr: *no_leader, exp_samples: [{ labels: "{}", value: 1 }] }
+
   - name: failures that end with the outage do not page again, and spend the budget once
     interval: 30s
     input_series:

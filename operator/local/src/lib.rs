@@ -39,6 +39,7 @@ mod probe;
 mod process;
 mod process_spec;
 mod remove_tree;
+mod resource_metrics;
 mod resources;
 mod rows;
 mod schema;
@@ -76,6 +77,7 @@ pub use quorate_dry_run::{ActionKind, DryRunResult, FinalState, ObjectDiff, Plan
 pub use quorate_plan::with_defaults;
 pub use quorate_plan::{BACKUP, REBUILD_FROM, RELEASE_BACKUPS, ROLLOUT, RolloutVerb};
 pub use quorate_wire::SummaryPair;
+pub use resource_metrics::MetricsServer;
 pub use resources::{Column, ResourceType, ResourceTypes, Writers, resource_types};
 pub use rows::{MemberRow, ResourceRow, member_rows, resource_row, resource_rows};
 pub use schema::Schemas;

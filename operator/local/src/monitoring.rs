@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use crate::env::env;
 use crate::node::Node;
+use crate::resource_metrics::MetricsServer;
 use crate::resources::ResourceType;
 use crate::state_dir::StateDir;
 
@@ -116,9 +117,9 @@ pub async fn fired_alerts(
     Ok(samples.collect())
 }
 
-/// The members' metrics endpoints in `file_sd_configs` format, with the labels that Kubernetes discovery would add.
+/// The metrics endpoints of the members and the operator in `file_sd_configs` format, with the labels that Kubernetes discovery would add.
 #[must_use]
-pub fn scrape_targets(node: &Node) -> Value {
+pub fn scrape_targets(node: &Node, operator: &MetricsServer) -> Value {
     let pods = node.store.list("pods", None);
     let targets = pods.iter().filter_map(|pod| {
         let port = pod["metadata"]["annotations"]["prometheus.io/port"].as_str()?;
@@ -131,5 +132,6 @@ pub fn scrape_targets(node: &Node) -> Value {
         }
         Some(json!({ "targets": [format!("{address}:{port}")], "labels": labels }))
     });
-    Value::Array(targets.collect())
+    let operator = json!({ "targets": [operator.address.to_string()] });
+    Value::Array(targets.chain([operator]).collect())
 }

@@ -18,6 +18,7 @@ use crate::launch::PodFiles;
 use crate::members::Members;
 use crate::network::Subnet;
 use crate::open_folder::OpenFolder;
+use crate::resource_metrics::ResourceStates;
 use crate::resources::{ResourceType, ResourceTypes};
 use crate::state_dir::StateDir;
 use crate::store::{ObjectKey, Store};
@@ -57,6 +58,7 @@ pub struct Node {
     pub(crate) connections: Connections,
     /// Cached error budget queries, if a Prometheus is configured.
     pub(crate) objectives: QueryCache,
+    pub(crate) resource_states: ResourceStates,
     pub(crate) subnet: Subnet,
     /// See [`crate::Options::insecure`].
     pub(crate) insecure: bool,
@@ -103,6 +105,7 @@ impl Node {
             hosts: Arc::default(),
             connections: Connections::default(),
             objectives: QueryCache::default(),
+            resource_states: ResourceStates::default(),
             reported: Mutex::default(),
             started_at: Timestamp::now(),
             dir,

@@ -181,6 +181,12 @@ async fn reconcile_on_change(node: Arc<Node>, kind: &'static dyn AnyKind, key: K
             Err(failure) => span.fail(failure),
         }
         drop(span);
+        let kind_name = &kind.names().kind;
+        if matches!(result, Ok(ReconcileOutcome::Gone)) {
+            node.resource_states.remove(kind_name, &key);
+        } else if let Some(state) = expectations.state() {
+            node.resource_states.set(kind_name, &key, state.clone());
+        }
         let is_settled = matches!(result, Ok(ReconcileOutcome::Done { failure: None, .. }));
         let pause = match result {
             Ok(ReconcileOutcome::Gone) => return,

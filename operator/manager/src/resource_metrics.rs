@@ -12,53 +12,52 @@ use quorate_telemetry::metrics::Registry;
 pub(crate) struct ResourceMetrics {
     /// By the value of the label `resource`.
     resources: Arc<Mutex<BTreeMap<String, ResourceState>>>,
-    condition: IntGaugeVec,
-    availability: IntGaugeVec,
-    ready_pods: IntGaugeVec,
-    wanted_pods: IntGaugeVec,
-    data_reset: IntGaugeVec,
-    rollout_asks: IntGaugeVec,
+    /// By the metric's name.
+    gauges: BTreeMap<&'static str, IntGaugeVec>,
 }
 
 impl ResourceMetrics {
     pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
-        let gauge = |name: &str, help: &str, labels: &[&str]| {
+        let gauge = |name: &'static str, help: &str, labels: &[&str]| {
             let gauge = IntGaugeVec::new(Opts::new(name, help), labels)?;
             registry.register(Box::new(gauge.clone()))?;
-            Ok::<_, prometheus::Error>(gauge)
+            Ok::<_, prometheus::Error>((name, gauge))
         };
-        Ok(Self {
-            resources: Arc::default(),
-            condition: gauge(
+        let gauges = [
+            gauge(
                 "quorate_operator_resource_condition",
                 "1 for each condition in a resource's status.",
                 &["resource", "type", "status", "reason"],
             )?,
-            availability: gauge(
+            gauge(
                 "quorate_operator_resource_availability",
                 "1 for a resource's state (Serving, Down, Starting, Restarting or Stopped), with the reason of Ready.",
                 &["resource", "state", "reason"],
             )?,
-            ready_pods: gauge(
+            gauge(
                 "quorate_operator_resource_ready_pods",
                 "A resource's ready pods.",
                 &["resource"],
             )?,
-            wanted_pods: gauge(
+            gauge(
                 "quorate_operator_resource_wanted_pods",
                 "The pods that a resource's spec asks for.",
                 &["resource"],
             )?,
-            data_reset: gauge(
+            gauge(
                 "quorate_operator_resource_data_reset",
                 "1 for a resource that has lost stored data, until it is restored or the loss is accepted.",
                 &["resource"],
             )?,
-            rollout_asks: gauge(
+            gauge(
                 "quorate_operator_rollout_asks",
                 "1 for a resource whose rollout awaits a decision.",
                 &["resource"],
             )?,
+        ];
+        Ok(Self {
+            resources: Arc::default(),
+            gauges: gauges.into(),
         })
     }
 
@@ -77,44 +76,17 @@ impl ResourceMetrics {
     /// Fills the gauges and runs `gather`. The lock keeps a concurrent scrape from emptying them.
     pub fn while_current<T>(&self, gather: impl FnOnce() -> T) -> T {
         let resources = self.lock();
-        for gauge in [
-            &self.condition,
-            &self.availability,
-            &self.ready_pods,
-            &self.wanted_pods,
-            &self.data_reset,
-            &self.rollout_asks,
-        ] {
+        for gauge in self.gauges.values() {
             gauge.reset();
         }
         for (resource, state) in &*resources {
-            self.export(resource, state);
+            for sample in state.samples(resource) {
+                let values: Vec<_> = sample.labels.iter().map(|(_, value)| *value).collect();
+                let gauge = self.gauges[sample.metric].with_label_values(&values);
+                gauge.set(sample.value.into());
+            }
         }
         gather()
-    }
-
-    fn export(&self, resource: &str, state: &ResourceState) {
-        let set = |gauge: &IntGaugeVec, labels: &[&str], value: i32| {
-            gauge.with_label_values(labels).set(value.into());
-        };
-        for it in &state.conditions {
-            let labels: [&str; 4] = [resource, &it.type_, &it.status, &it.reason];
-            set(&self.condition, &labels, 1);
-        }
-        let availability: &str = state.availability.as_ref();
-        set(
-            &self.availability,
-            &[resource, availability, state.cause()],
-            1,
-        );
-        set(&self.ready_pods, &[resource], state.pods.ready);
-        set(&self.wanted_pods, &[resource], state.pods.wanted);
-        if state.is_data_reset {
-            set(&self.data_reset, &[resource], 1);
-        }
-        if state.awaits_decision {
-            set(&self.rollout_asks, &[resource], 1);
-        }
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, ResourceState>> {

@@ -5,7 +5,7 @@ use quorate_wire::RefusalCause;
 use super::burn_rate::prom_duration;
 use super::rules::{Alert, Severity, annotations};
 use super::series::{MetricTarget, Series};
-use super::status_alert::intended_downtime;
+use super::status_alert::{intended_downtime, just_recovered};
 
 const DAY: u32 = 24 * 60 * 60;
 /// The gauge of a member's lasting refusals, by cause.
@@ -179,6 +179,7 @@ impl AlertSpec {
         if self.severity == Severity::Page {
             // Members that are only starting have no leader, or cannot be scraped.
             expr = format!("{expr}\nunless on() {}", intended_downtime(target));
+            expr = format!("{expr}\nunless on() {}", just_recovered(target));
         }
         let mut labels = target.alert_labels();
         labels.extend([self.severity.label()]);

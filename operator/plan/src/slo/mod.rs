@@ -14,12 +14,16 @@ mod kind_dashboard;
 mod object;
 mod objective;
 mod overview;
+#[cfg(test)]
+mod promtool;
 mod resource_state;
 mod rule_test;
 mod rules;
+mod scrape_check;
 mod series;
 mod status_alert;
 mod status_panels;
+mod status_series;
 
 use std::collections::BTreeSet;
 
@@ -40,14 +44,16 @@ pub use rule_test::RuleTestFile;
 pub use rules::{Alert, Labels, RUNBOOKS, Record, Rule, RuleGroup, Rules, Severity};
 pub use series::{REVISION, Series};
 pub use status_panels::{ALL_RESOURCES, status_section};
+pub use status_series::StatusSample;
 
 use crate::Object;
 use crate::pool::Pool;
 pub(crate) use analysis_query::{AnalysisQuery, Bounds};
-pub(crate) use application::UserQueries;
+pub(crate) use application::{AnalysisSettings, UserQueries};
 use burn_rate::burn_rates;
 pub(crate) use counts::Count;
 pub(crate) use objective::Objective;
+pub(crate) use scrape_check::SCRAPED;
 use series::MetricTarget;
 use status_alert::{STATUS_ALERTS, Scope};
 
@@ -163,9 +169,9 @@ impl Slo {
         let hours = [
             records.map(Rule::Record).collect(),
             self.ratios(&soon),
-            alert_specs.collect(),
+            // Causes come first, so that their symptoms resolve in the same evaluation.
             status_alerts.into(),
-            // Last, so that they resolve in the same evaluation as the alert of their cause.
+            alert_specs.collect(),
             self.alerts(Severity::Page),
         ];
         let days = [

@@ -9,7 +9,8 @@ use super::burn_rate::{BURN_RATES, BurnRate, SHORTEST_WINDOW, burn_rates, decima
 use super::objective::{BUDGET, Failures, Objective, ratio};
 use super::rules::{Alert, Labels, Severity};
 use super::series::{MetricTarget, Series, format_series};
-use super::status_alert::{AVAILABILITY, STATUS_ALERTS, Scope};
+use super::status_alert::{STATUS_ALERTS, Scope};
+use super::status_series::AVAILABILITY;
 
 /// The evaluation interval in minutes. Every check is at a multiple of it.
 const STEP: u32 = 5;

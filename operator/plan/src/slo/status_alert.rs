@@ -7,13 +7,8 @@ use super::burn_rate::prom_duration;
 use super::resource_state::Availability;
 use super::rules::{Alert, Record, Severity, annotations};
 use super::series::MetricTarget;
+use super::status_series::{AVAILABILITY, CONDITION, DATA_RESET, ROLLOUT_ASKS};
 use crate::Reason;
-
-/// The operator's series. Their label `resource` is the resource's display name.
-pub(super) const AVAILABILITY: &str = "quorate_operator_resource_availability";
-pub(super) const CONDITION: &str = "quorate_operator_resource_condition";
-const DATA_RESET: &str = "quorate_operator_resource_data_reset";
-const ROLLOUT_ASKS: &str = "quorate_operator_rollout_asks";
 
 /// 1 during an outage, else 0. It exists only where a resource's rules see the operator's series.
 pub(super) const DOWN: &str = "quorate:down:bool";
@@ -162,4 +157,11 @@ pub(super) fn intended_downtime(target: &MetricTarget) -> String {
         "last_over_time({AVAILABILITY}{{{matchers},state=~\"{}\"}}[2m])",
         states.join("|")
     )
+}
+
+/// A query that has a result for two minutes after `QuorateDown` has resolved. The members are
+/// scraped at other times than the operator, so a symptom could outlast its inhibition, and page.
+pub(super) fn just_recovered(target: &MetricTarget) -> String {
+    let down = target.firing("alertname=\"QuorateDown\"");
+    format!("(max_over_time({down}[2m])\n  unless on() {down})")
 }

@@ -1,7 +1,7 @@
 //! The dashboard section with what the operator exports about resources.
 
 use super::dashboard::{Panel, Section};
-use super::status_alert::{AVAILABILITY, CONDITION};
+use super::status_series::{AVAILABILITY, CONDITION};
 
 /// The matcher of [`status_section`] that selects all resources.
 pub const ALL_RESOURCES: &str = "resource!=\"\"";
