@@ -75,6 +75,8 @@ struct Transfer {
     furthest: u64,
     /// The last chunk was sent.
     is_sent: bool,
+    /// The receiver has asked for the start again since then.
+    is_resent: bool,
     retry_at: Now,
 }
 
@@ -195,9 +197,13 @@ impl Sender {
                 index: Some(snapshot.meta.index),
             }];
         };
-        // The receiver has discarded the complete file, so this member's copy may be damaged.
-        if transfer.is_offered && transfer.is_sent && offset == 0 && transfer.furthest > 0 {
-            return self.unreadable(from);
+        if transfer.is_offered && transfer.is_sent && offset == 0 {
+            // The receiver has discarded the complete file, so this member's copy may be damaged.
+            // With a file of one chunk, a lost chunk looks the same, so that is sent once more.
+            if transfer.furthest > 0 || transfer.is_resent {
+                return self.unreadable(from);
+            }
+            transfer.is_resent = true;
         }
         transfer.furthest = transfer.furthest.max(offset);
         if transfer.is_offered {
@@ -337,6 +343,7 @@ impl Sender {
             is_offered: true,
             furthest: 0,
             is_sent: false,
+            is_resent: false,
             retry_at,
         };
         self.transfers.insert(to, transfer);
@@ -512,6 +519,20 @@ mod tests {
         let wanted = sender.wanted(TO, &snapshot, Some(0), secs(1), SEND_CONFIG);
         assert_eq!(wanted, [done(None)]);
         assert_eq!(sender.need(TO, 5, secs(1), SEND_CONFIG), [Action::Take]);
+    }
+
+    #[test]
+    fn a_file_of_one_chunk_is_written_again_after_two_attempts() {
+        let (mut sender, snapshot) = offered();
+        for second in 0..2 {
+            let wanted = sender.wanted(TO, &snapshot, Some(0), secs(second), SEND_CONFIG);
+            assert_eq!(wanted, [read(0)]);
+            sender.read(TO, &snapshot, 0, data(35), SEND_CONFIG);
+            sender.tick(secs(second + 1), 0, SEND_CONFIG);
+        }
+        let wanted = sender.wanted(TO, &snapshot, Some(0), secs(2), SEND_CONFIG);
+        assert_eq!(wanted, [done(None)]);
+        assert_eq!(sender.need(TO, 5, secs(2), SEND_CONFIG), [Action::Take]);
     }
 
     #[test]
