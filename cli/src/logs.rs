@@ -6,11 +6,17 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
+use futures::future::join_all;
 use jiff::Timestamp;
 use quorate_kind_clients::table::printable;
-use quorate_resource_client::{ClientError, LogOptions, Query, ResourceClient, container_name};
+use quorate_resource_client::{
+    ClientError, LogOptions, PodLog, Query, ResourceClient, container_name,
+};
 
 use crate::selection::named_target;
+
+/// Each open log takes a connection to the API server, or a file.
+const MAX_OPEN_LOGS: usize = 32;
 
 #[derive(Debug, Args)]
 pub(crate) struct LogsArgs {
@@ -65,7 +71,8 @@ async fn print_logs(client: &ResourceClient, args: &LogsArgs, printer: &mut Prin
     let query = if resource.kind == "Pod" {
         // Locally the log of a deleted pod stays readable.
         if !args.follow || client.find(resource, namespace, name).await?.is_none() {
-            return Ok(print_pod(client, name, &options, printer).await?);
+            let log = client.open_log(namespace, name, &options).await?;
+            return Ok(print_pod(name, log, printer).await?);
         }
         Query::new(resource, Some(namespace)).name(name)
     } else {
@@ -82,7 +89,7 @@ async fn print_logs(client: &ResourceClient, args: &LogsArgs, printer: &mut Prin
             let names = pods
                 .iter()
                 .filter_map(|pod| pod["metadata"]["name"].as_str());
-            return print_pods(client, names, &options, printer).await;
+            return print_pods(client, &Vec::from_iter(names), &options, printer).await;
         }
         if pods.iter().all(|pod| pod["status"]["phase"] == "Pending") {
             eprintln!("waiting for the pods of {target} to start");
@@ -100,26 +107,36 @@ async fn print_logs(client: &ResourceClient, args: &LogsArgs, printer: &mut Prin
         .await?)
 }
 
-/// Prints one log after the other. A pod on a dead node does not hide the others.
+/// Prints one log after the other. They are opened together, so the timeouts of the pods on a dead
+/// node do not add up.
 async fn print_pods(
     client: &ResourceClient,
-    pods: impl Iterator<Item = &str>,
+    pods: &[&str],
     options: &LogOptions,
     printer: &mut Printer,
 ) -> Result<()> {
     let (mut printed, mut failed) = (0, Vec::new());
-    for pod in pods {
-        match print_pod(client, pod, options, printer).await {
-            Ok(()) => printed += 1,
-            Err(error) if error.is_forbidden() || printer.error.is_some() => {
-                return Err(error.into());
+    for batch in pods.chunks(MAX_OPEN_LOGS) {
+        let logs = batch
+            .iter()
+            .map(|pod| client.open_log(client.namespace(), pod, options));
+        for (pod, log) in batch.iter().zip(join_all(logs).await) {
+            let result = match log {
+                Ok(log) => print_pod(pod, log, printer).await,
+                Err(error) => Err(error),
+            };
+            match result {
+                Ok(()) => printed += 1,
+                Err(error) if error.is_forbidden() || printer.error.is_some() => {
+                    return Err(error.into());
+                }
+                Err(
+                    error @ ClientError::Refused {
+                        code: 400 | 404, ..
+                    },
+                ) => client.warn(&format!("{pod}: {error}")),
+                Err(error) => failed.push(format!("{pod}: {error}")),
             }
-            Err(
-                error @ ClientError::Refused {
-                    code: 400 | 404, ..
-                },
-            ) => client.warn(&format!("{pod}: {error}")),
-            Err(error) => failed.push(format!("{pod}: {error}")),
         }
     }
     ensure!(failed.is_empty(), failed.join("; "));
@@ -127,12 +144,7 @@ async fn print_pods(
     Ok(())
 }
 
-async fn print_pod(
-    client: &ResourceClient,
-    pod: &str,
-    options: &LogOptions,
-    printer: &mut Printer,
-) -> Result<(), ClientError> {
+async fn print_pod(pod: &str, log: PodLog, printer: &mut Printer) -> Result<(), ClientError> {
     let mut line = Vec::new();
     let sink = |chunk: &[u8]| {
         for part in chunk.split_inclusive(|byte| *byte == b'\n') {
@@ -143,7 +155,7 @@ async fn print_pod(
         }
         Ok(())
     };
-    let result = client.logs(client.namespace(), pod, options, sink).await;
+    let result = log.read(sink).await;
     if !line.is_empty() {
         let _ = printer.print(pod, &line);
     }

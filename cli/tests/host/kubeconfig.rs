@@ -4,10 +4,14 @@ use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::process::Command;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, mpsc};
+use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
+
+/// Stands for a response that never comes.
+const SILENCE: u16 = 0;
 
 struct FakeCluster {
     folder: TempDir,
@@ -28,6 +32,7 @@ impl FakeCluster {
         };
         let requests = Arc::clone(&cluster.requests);
         std::thread::spawn(move || {
+            let mut unanswered = Vec::new();
             for mut stream in listener.incoming().flatten() {
                 let lines = BufReader::new(&stream).lines().map_while(Result::ok);
                 let head = lines
@@ -36,6 +41,10 @@ impl FakeCluster {
                     .join("\n");
                 let (code, body) = respond(&head);
                 requests.lock().unwrap().push(head);
+                if code == SILENCE {
+                    unanswered.push(stream);
+                    continue;
+                }
                 let _ = write!(
                     stream,
                     "HTTP/1.1 {code} X\r\nconnection: close\r\n\r\n{body}"
@@ -208,4 +217,36 @@ fn a_reopened_log_repeats_no_line() {
     });
     let text = cluster.expect("logs a -f --tail=0", "pods/log");
     assert!(text.starts_with("line 2\nline 3\nquorate: "), "{text}");
+}
+
+#[test]
+fn the_logs_of_a_dead_node_are_awaited_together_and_name_that_node() {
+    let pods = [("s-0", "dead"), ("s-1", "alive"), ("s-2", "dead")].map(|(name, node)| {
+        json!({ "metadata": { "name": name, "namespace": "team" }, "spec": { "nodeName": node } })
+    });
+    let (asked, times) = mpsc::channel();
+    let cluster = FakeCluster::start(move |request| {
+        let is_named = |pod: &&Value| request.contains(pod["metadata"]["name"].as_str().unwrap());
+        let path = request.lines().next().unwrap();
+        match pods.iter().find(is_named) {
+            _ if path.contains("/s-1/log?") => (200, "a line\n".into()),
+            _ if path.contains("/log?") => {
+                asked.send(Instant::now()).unwrap();
+                (SILENCE, String::new())
+            }
+            _ if path.contains("/pods?") => (200, list("1", &pods).to_string()),
+            Some(pod) if path.contains("/pods/") => (200, pod.to_string()),
+            _ => (
+                200,
+                json!({ "metadata": { "name": "s", "namespace": "team" } }).to_string(),
+            ),
+        }
+    });
+    let text = cluster.expect("logs statefulset/s", "[s-1] a line\n");
+    for pod in ["s-0", "s-2"] {
+        let error = format!("{pod}: no response from its node dead within 15 s");
+        assert!(text.contains(&error), "{text}");
+    }
+    let times = Vec::from_iter(times.try_iter());
+    assert!(times[1] - times[0] < Duration::from_secs(10));
 }

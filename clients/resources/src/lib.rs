@@ -36,6 +36,7 @@ pub use follow::LogLine;
 pub use kubeconfig::KubeOptions;
 pub use label_selector::{Expression, LabelSelector};
 pub use last_applied::LAST_APPLIED;
+pub use logs::PodLog;
 pub use member::Member;
 pub use query::Query;
 pub use quorate_local::LogOptions;

@@ -23,7 +23,7 @@ pub(crate) const JSON: &str = "application/json";
 pub(crate) const MERGE_PATCH: &str = "application/merge-patch+json";
 
 /// The longest wait for a response, and for each chunk of a body that is not a watch.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// A gateway may answer with a whole web page.
 const MAX_ERROR_CHARS: usize = 200;
 
@@ -69,7 +69,20 @@ impl ResourceClient {
         path: &str,
         body: Option<(&str, &Value)>,
     ) -> Result<Chunks, ClientError> {
-        let request = Request::builder().method(&method).uri(path).header(
+        let response = self
+            .timed(self.response(method.clone(), path, body))
+            .await??;
+        self.successful_body(&method, path, response).await
+    }
+
+    /// Waits without a limit for the head of the response.
+    pub(crate) async fn response(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<(&str, &Value)>,
+    ) -> Result<Response<Chunks>, ClientError> {
+        let request = Request::builder().method(method).uri(path).header(
             header::USER_AGENT,
             concat!("quorate-cli/", env!("CARGO_PKG_VERSION")),
         );
@@ -80,13 +93,20 @@ impl ResourceClient {
             None => request.body(Body::empty()),
         };
         let request = request.map_err(ClientError::invalid)?;
-        let sending = async {
-            match &self.host {
-                Host::Local(dir) => self.send_local(dir, request).await,
-                Host::Kubernetes { client, .. } => self.streamed(client.send(request).await),
-            }
-        };
-        let (head, body) = self.timed(sending).await??.into_parts();
+        match &self.host {
+            Host::Local(dir) => self.send_local(dir, request).await,
+            Host::Kubernetes { client, .. } => self.streamed(client.send(request).await),
+        }
+    }
+
+    /// Shows the warnings of a response, and turns an error status into an error.
+    pub(crate) async fn successful_body(
+        &self,
+        method: &Method,
+        path: &str,
+        response: Response<Chunks>,
+    ) -> Result<Chunks, ClientError> {
+        let (head, body) = response.into_parts();
         for warning in head
             .headers
             .get_all(header::WARNING)
@@ -112,7 +132,7 @@ impl ResourceClient {
             });
         let code = head.status.as_u16();
         Err(
-            match Attributes::of(&method, path).filter(|_| self.kube().is_some()) {
+            match Attributes::of(method, path).filter(|_| self.kube().is_some()) {
                 None => ClientError::Refused { code, message },
                 // The status of a missing object names the object.
                 Some(it)
