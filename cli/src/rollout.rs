@@ -67,7 +67,7 @@ async fn send_command(
 ) -> anyhow::Result<Value> {
     let (resource, name) = named_target(&object.kind, object.name.as_deref())?;
     let current = fetch(client, object).await?;
-    let text = rollout::command(resource, &current, command)?;
+    let text = rollout::command(&current, command)?;
     let namespace = client.namespace();
     client
         .annotate(resource, namespace, name, (ROLLOUT, &text))

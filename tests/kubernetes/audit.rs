@@ -171,7 +171,7 @@ pub fn check_least_privilege(cluster: &Cluster, tier: Tier) -> Result<()> {
     rights.retain(|(_, resource, _)| {
         quorate_plan::APPLICATION_TYPES
             .iter()
-            .all(|it| it.plural != resource)
+            .all(|it| it.plural != resource.trim_end_matches("/status"))
     });
     let unused: Vec<_> = rights.difference(&used).collect();
     ensure!(unused.is_empty(), "the operator never used {unused:?}");

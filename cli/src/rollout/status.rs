@@ -79,8 +79,6 @@ fn assess(object: &Value) -> (State, String) {
     let state = match status["rollout"]["progress"]["phase"].as_str() {
         Some("RolledBack") => State::Failed,
         Some("Paused") => State::Done,
-        None if ready["reason"] == "RolledBack" => State::Failed,
-        None if ready["reason"] == "RolloutPaused" => State::Done,
         _ if !status["rollout"].is_null() => State::Waiting,
         _ if ready["status"] == "True" => State::Done,
         _ => return (State::Waiting, format!("waiting for Ready: {cause}")),

@@ -1,7 +1,7 @@
 //! The state of a rollout in words, and the commands that control it.
 
 use anyhow::{Context, Result, ensure};
-use quorate_local::{ResourceType, RolloutVerb};
+use quorate_local::RolloutVerb;
 use serde_json::Value;
 
 use crate::status::fields::{name, text};
@@ -21,21 +21,7 @@ pub fn ensure_unpaused(resource: &Value) -> Result<()> {
 ///
 /// # Errors
 /// If the verb does not apply to the rollout's phase.
-pub fn command(
-    resource_type: &ResourceType,
-    resource: &Value,
-    verb: RolloutVerb,
-) -> Result<String> {
-    if let Some(kind) = resource_type.custom {
-        ensure!(
-            kind.has_members(),
-            "Argo Rollouts runs the canaries of a {}: use `kubectl argo rollouts` to {} the Rollout {}-{}",
-            resource_type.kind,
-            verb.name(),
-            name(resource),
-            kind.kind_names().tag
-        );
-    }
+pub fn command(resource: &Value, verb: RolloutVerb) -> Result<String> {
     let status = &resource["status"];
     let progress = &status["rollout"]["progress"];
     let since = progress["since"].as_str();
@@ -73,15 +59,14 @@ pub fn status_line(status: &Value) -> String {
         count => format!("{count} members updated"),
     };
     let progress = &rollout["progress"];
-    // Argo Rollouts' progress is only in the conditions.
+    // Only this condition says what the revision changed.
     let mut conditions = status["conditions"].as_array().into_iter().flatten();
-    let stopped =
-        conditions.find(|it| it["reason"] == "RolledBack" || it["reason"] == "RolloutPaused");
-    if let Some(stopped) = stopped.filter(|_| progress.is_null()) {
-        return format!("{image}: {}", text(&stopped["message"]));
+    let stalled = conditions.find(|it| it["type"] == "Stalled" && it["reason"] == "RolledBack");
+    if let Some(stalled) = stalled.filter(|_| progress["phase"] == "RolledBack") {
+        return text(&stalled["message"]);
     }
     let mut line = match progress["phase"].as_str() {
-        Some("RolledBack") => format!("{image} was rolled back"),
+        Some("RolledBack") => "the new revision was rolled back".to_owned(),
         Some(phase) => {
             let step = progress["step"].as_i64().unwrap_or(0) + 1;
             format!("{image}: {phase} in step {step}, {updated}")
@@ -118,7 +103,12 @@ mod tests {
         );
         assert_eq!(
             status_line(&status(json!({ "phase": "RolledBack", "message": "slow" }))),
-            "member:2 was rolled back: slow"
+            "the new revision was rolled back: slow"
         );
+        let mut stalled = status(json!({ "phase": "RolledBack", "message": "slow" }));
+        let message = "the revision that changes spec.limits was rolled back: slow";
+        stalled["conditions"] =
+            json!([{ "type": "Stalled", "reason": "RolledBack", "message": message }]);
+        assert_eq!(status_line(&stalled), message);
     }
 }

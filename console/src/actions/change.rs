@@ -80,10 +80,7 @@ impl Change {
                     .rfold(json!(size), |inner, field| json!({ field: inner }))
             }
             Self::Restart => json!({ "spec": restart_patch() }),
-            Self::Rollout(verb) => annotation(
-                ROLLOUT,
-                rollout::command(page.resource_type, resource, verb)?,
-            ),
+            Self::Rollout(verb) => annotation(ROLLOUT, rollout::command(resource, verb)?),
             Self::Backup => {
                 backup::ensure_configured(resource)?;
                 annotation(BACKUP, backup::request("create"))
@@ -321,7 +318,7 @@ fn backup_steps(resource: &Value) -> Html {
             li { "The members write a complete backup to " (backup_destination(spec)) ". Writes continue meanwhile." }
             li { "The backup is read back and verified." }
             @if let Some(keep) = spec["keep"].as_u64() {
-                li { "Only the newest " (keep) " good backups are kept. Backups stored now: " (stored) "." }
+                li { "Only the newest good backups are kept, at most " (keep) ". Backups stored now: " (stored) "." }
             }
         }
     }

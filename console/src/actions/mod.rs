@@ -170,7 +170,7 @@ pub(crate) fn rollout_buttons(page: &Page) -> Html {
         page,
         html! {
             @for (verb, _) in ROLLOUT_VERBS {
-                @if rollout::command(page.resource_type, page.resource(), verb).is_ok() {
+                @if rollout::command(page.resource(), verb).is_ok() {
                     button name="do" value=(verb.name()) { (Change::Rollout(verb).title(page)) }
                 }
             }

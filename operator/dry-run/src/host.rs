@@ -195,6 +195,11 @@ impl Host for FakeHost<'_> {
                 }
                 self.cluster.changes += 1;
             }
+            Action::PatchRolloutStatus { name, .. } => {
+                return Err(HostError::Denied(format!(
+                    "Rollout {name}: this host does not support Argo Rollouts"
+                )));
+            }
             Action::OrphanSet { name, .. } => {
                 api.orphan(name);
                 self.cluster.record(action_kind, Some(name), &why);

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use quorate_api::Status;
 use quorate_plan::{
-    Action, AnyDesired, AnyStatus, Applied, Decision, DependencyKey, Event, Maintenance,
-    ManagedCertificate, Object, Objects, Observed, RemovedTokens,
+    Action, AnyDesired, AnyStatus, Applied, Decision, DependencyKey, Event, Leadership,
+    Maintenance, ManagedCertificate, Object, Objects, Observed, RemovedTokens,
 };
 use quorate_wire::BACKUP_REQUEST;
 
@@ -296,6 +296,19 @@ impl<'a, H: Host> Executor<'a, H> {
         }
     }
 
+    /// Reports an election or a lost quorum.
+    pub async fn emit_leadership(&mut self, current: Option<Leadership>) {
+        let Some(current) = current else { return };
+        let known = &mut self.expectations.leadership;
+        let event = known.as_ref().and_then(|it| current.event_after(it));
+        if known.is_some() || matches!(current, Leadership::Elected { .. }) {
+            *known = Some(current);
+        }
+        if let Some(event) = event {
+            self.emit(&event).await;
+        }
+    }
+
     pub async fn emit_failure_events(&mut self) {
         for event in self.expectations.failures.take_events() {
             self.emit(&event).await;
@@ -341,6 +354,7 @@ fn operation(action: &Action) -> Operation {
         | Action::GrowClaim { name, .. }
         | Action::OwnPod { name, .. }
         | Action::OrphanSet { name, .. }
+        | Action::PatchRolloutStatus { name, .. }
         | Action::DeleteClaim { name, .. }
         | Action::DeletePod { name, .. } => name.clone(),
         Action::DeleteObject { kind, name, .. } => format!("{kind} {name}"),

@@ -7,7 +7,8 @@ use std::time::Duration;
 use jiff::Timestamp;
 use quorate_plan::slo::{PodCounts, ResourceState};
 use quorate_plan::{
-    Action, AnyDesired, AnyStatus, Decision, Dependencies, Event, Object, Observed, StatusResponse,
+    Action, AnyDesired, AnyStatus, Decision, Dependencies, Event, Leadership, Object, Observed,
+    StatusResponse,
 };
 use serde_json::Value;
 
@@ -51,6 +52,8 @@ pub struct Expectations {
     /// When the issued certificate changes next.
     pub(crate) certificate_due: Option<Timestamp>,
     pub(crate) failures: Failures,
+    /// The last known one. `None` until a leader was seen, so that a start reports nothing.
+    pub(crate) leadership: Option<Leadership>,
     /// The pods of the last observation.
     pub(crate) pods: Option<PodCounts>,
     pub(crate) state: Option<ResourceState>,
@@ -279,6 +282,7 @@ impl Expectations {
             | Action::OrphanSet { .. }
             | Action::DeleteClaim { .. }
             | Action::DeleteObject { .. }
+            | Action::PatchRolloutStatus { .. }
             | Action::AdminRequest { .. } => {}
         }
     }

@@ -42,6 +42,8 @@ pub(crate) enum Operation {
     Reconcile,
     /// Keeping the observation current, for example with a watch.
     Refresh,
+    /// Keeping the applied objects as they are, against another client's changes.
+    Drift,
     /// Reading the Secrets of a change of `spec.tls`.
     ReadCertificates,
     /// By the name of its Secret.
@@ -83,8 +85,8 @@ pub(crate) struct Failure {
 impl Failure {
     /// Whether a part of the spec may be unapplied because of it.
     pub fn blocks_spec(&self) -> bool {
-        use Operation::{Backup, Event, Refresh};
-        !matches!(self.operation, Refresh | Backup(_) | Event)
+        use Operation::{Backup, Drift, Event, Refresh};
+        !matches!(self.operation, Refresh | Drift | Backup(_) | Event)
             && !matches!(self.error, HostError::DriftUnchecked(_))
     }
 

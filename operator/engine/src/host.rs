@@ -60,6 +60,9 @@ pub enum HostError {
     /// The object was applied as it is wanted now, but the check for later changes has failed.
     #[error("cannot check for drift: {0}")]
     DriftUnchecked(Box<HostError>),
+    /// Another client keeps changing an object that the operator restores.
+    #[error("{0}")]
+    RepeatedDrift(String),
 }
 
 impl HostError {
@@ -71,12 +74,18 @@ impl HostError {
             HostError::Refused(_) => Reason::MEMBER_REFUSED,
             HostError::Conflict(_) | HostError::Unavailable(_) => Reason::REQUEST_FAILED,
             HostError::DriftUnchecked(cause) => cause.reason(),
+            HostError::RepeatedDrift(_) => Reason::REPEATED_DRIFT,
         }
     }
 
     /// Whether only the user can end it, so that it is reported at once.
     pub(crate) fn is_denial(&self) -> bool {
-        [Reason::FOREIGN_OBJECT, Reason::REQUEST_DENIED].contains(&self.reason())
+        [
+            Reason::FOREIGN_OBJECT,
+            Reason::REPEATED_DRIFT,
+            Reason::REQUEST_DENIED,
+        ]
+        .contains(&self.reason())
     }
 
     /// Classifies a failed member request by its problem document. Without one, the error is `Unavailable(otherwise)`.
@@ -140,6 +149,14 @@ pub trait Host: Send {
     /// # Errors
     /// Why that part cannot be read.
     fn check_observation(&mut self, _kind: &dyn AnyKind) -> Result<(), HostError> {
+        Ok(())
+    }
+
+    /// Fails while another client keeps changing an object that [`Host::apply`] restores.
+    ///
+    /// # Errors
+    /// [`HostError::RepeatedDrift`].
+    fn check_repeated_drift(&mut self) -> Result<(), HostError> {
         Ok(())
     }
 

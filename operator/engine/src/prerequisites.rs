@@ -169,6 +169,8 @@ pub(crate) fn of_action(action: &Action, observed: &Observed) -> &'static [Prere
         Action::DeletePod { .. } => REPAIR,
         Action::OwnPod { .. } | Action::OrphanSet { .. } => RECREATION,
         Action::DeleteObject { .. } => REMOVAL,
+        // It has its own precondition, and an abort must not wait for other writes.
+        Action::PatchRolloutStatus { .. } => &[],
         // The member itself waits until it has the destination.
         Action::AdminRequest { request, .. } if request.name == BACKUP_REQUEST => &[],
         Action::AdminRequest { request, .. } => {

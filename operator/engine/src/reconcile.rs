@@ -142,6 +142,8 @@ async fn run<H: Host>(
         ongoing.extend(decision.events.iter().cloned());
     }
     executor.expectations.set_ongoing_events(ongoing);
+    // After the actions, because a dry run takes an earlier event as their reason.
+    executor.emit_leadership(decision.leadership.take()).await;
     if decision.stage.is_some() {
         executor.apply_rules(&*desired).await;
     }
@@ -236,6 +238,8 @@ async fn observe<H: Host>(
     seen.observed.backup_errors = failures.backup_errors();
     let stale = executor.host.check_observation(kind).err();
     failures.record(Operation::Refresh, stale.as_ref(), executor.host.now());
+    let drift = executor.host.check_repeated_drift().err();
+    failures.record(Operation::Drift, drift.as_ref(), executor.host.now());
     Ok(Some(seen))
 }
 

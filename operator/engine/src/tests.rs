@@ -157,6 +157,7 @@ impl AnyDesired for Deletes {
         Decision {
             wait_limit: quorate_plan::WaitLimit::Short,
             remaining_work: None,
+            leadership: None,
             // This kind reads no stored conditions, from which `Health` takes the transition times.
             health: Health::new(&[], None, Timestamp::UNIX_EPOCH),
             stage: None,
@@ -191,6 +192,7 @@ impl AnyDesired for Deletes {
 struct RecordingHost {
     done: Vec<&'static str>,
     action_result: Result<(), HostError>,
+    drift: Result<(), HostError>,
     now: Timestamp,
     observed: Observed,
     observations: u64,
@@ -202,6 +204,7 @@ impl RecordingHost {
         Self {
             done: Vec::new(),
             action_result: Ok(()),
+            drift: Ok(()),
             now: Timestamp::UNIX_EPOCH,
             observed: Observed::default(),
             observations: 0,
@@ -249,6 +252,10 @@ impl Host for RecordingHost {
             resource: json!({ "status": self.status }),
             observed: self.observed.clone(),
         }))
+    }
+
+    fn check_repeated_drift(&mut self) -> Result<(), HostError> {
+        self.drift.clone()
     }
 
     async fn apply(&mut self, object: Object) -> Result<Object, HostError> {
@@ -322,6 +329,25 @@ fn only_a_lasting_error_changes_the_status_and_a_restart_keeps_it() {
     host.action_result = Ok(());
     host.now += REPORT_DELAY;
     host.step(&kind, &mut expectations);
+    assert_eq!(host.status, healthy);
+}
+
+#[test]
+fn repeated_drift_is_degraded_until_it_ends_and_stops_no_action() {
+    let (mut host, mut expectations) = (RecordingHost::new(), Expectations::default());
+    let healthy = host.status.clone();
+    host.drift = Err(HostError::RepeatedDrift("an autoscaler".into()));
+    host.step(&due_at(0), &mut expectations);
+    let degraded = &host.status["conditions"][0];
+    assert_eq!(degraded["type"], "Degraded");
+    assert_eq!(degraded["reason"], "RepeatedDrift");
+    assert_eq!(degraded["message"], "an autoscaler");
+    assert_eq!(host.done, ["Repairing", "DeletePod", "RepeatedDrift"]);
+    // No watch event marks its end.
+    host.step(&due_at(86_400), &mut expectations);
+    assert!(!expectations.is_settled(host.now));
+    host.drift = Ok(());
+    host.step(&due_at(86_400), &mut expectations);
     assert_eq!(host.status, healthy);
 }
 

@@ -525,6 +525,9 @@ impl Host for LocalHost {
                 });
                 edited.map(drop).map_err(failure)
             }
+            Action::PatchRolloutStatus { name, .. } => Err(HostError::Denied(format!(
+                "Rollout {name}: this host does not support Argo Rollouts"
+            ))),
             Action::OrphanSet { name, uid } => {
                 orphan_set(&self.node, namespace, name, uid).map_err(failure)
             }

@@ -13,7 +13,7 @@ use quorate_engine::HostError;
 use quorate_plan::Object;
 use serde_json::{Value, json};
 
-use crate::OBJECTS_MANAGER;
+use crate::{COMMANDS_MANAGER, OBJECTS_MANAGER};
 
 /// How often taking over the fields of a new object is attempted on conflicts.
 const MAX_ADOPT_ATTEMPTS: usize = 3;
@@ -177,6 +177,18 @@ impl Applier {
         let patch = Patch::Merge(patch);
         let merged = self.api.patch(&self.name, &params, &patch).await;
         self.value(merged.map_err(|error| self.failure(error))?)
+    }
+
+    /// Sends a JSON merge patch to the status subresource, if the object still has this version.
+    pub async fn merge_status(&self, version: &str, status: &Value) -> Result<(), HostError> {
+        let params = PatchParams {
+            field_manager: Some(COMMANDS_MANAGER.to_owned()),
+            ..PatchParams::default()
+        };
+        let patch = json!({ "metadata": { "resourceVersion": version }, "status": status });
+        let patch = Patch::Merge(patch);
+        let merged = self.api.patch_status(&self.name, &params, &patch).await;
+        merged.map(drop).map_err(|error| self.failure(error))
     }
 
     /// Parses the JSON into a typed object.

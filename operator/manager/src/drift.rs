@@ -12,6 +12,7 @@ use sha2::{Digest, Sha256};
 
 use crate::OBJECTS_MANAGER;
 use crate::apply::{Applier, created_by_us};
+use crate::drift_history::DriftHistory;
 
 type Fingerprint = [u8; 32];
 
@@ -44,6 +45,7 @@ pub(crate) struct DriftTracker {
     last_applied: BTreeMap<Key, LastApplied>,
     /// Objects whose drift is reported but not yet repaired.
     reported: BTreeSet<Key>,
+    pub history: DriftHistory,
 }
 
 /// An object to apply.
@@ -60,8 +62,16 @@ pub(crate) struct DesiredObject {
 pub(crate) struct Comparison {
     /// The kind of drift, unless it was already reported.
     pub drift: Option<&'static str>,
+    /// The field managers of an edit. A deletion, of the object or of a field, leaves no name.
+    pub managers: BTreeSet<String>,
     /// What [`DriftTracker::sync`] will do.
     pub todo: SyncAction,
+}
+
+/// An external change of an object.
+#[derive(Debug, Default)]
+struct Edit {
+    managers: BTreeSet<String>,
 }
 
 /// The action that an object needs.
@@ -109,36 +119,39 @@ impl DesiredObject {
         Err(HostError::NotOwned(format!("{kind} {name}")))
     }
 
-    /// Whether repeating the last apply would change the object.
-    async fn is_edited(
+    /// The edit that repeating the last apply would undo.
+    async fn find_edit(
         &self,
         live_object: &Object,
         json: &Value,
         found: &Fingerprint,
-    ) -> Result<bool, HostError> {
+    ) -> Result<Option<Edit>, HostError> {
         let recorded = applied_annotation(live_object.metadata());
         let applied = if recorded == self.wanted["metadata"]["annotations"][APPLIED].as_str() {
             self.wanted.clone()
         } else if recorded.is_some_and(is_digest) {
             // There is nothing to compare with. The object is applied anyway, because it is wanted differently now.
-            return Ok(false);
+            return Ok(None);
         } else if let Some((content, applied)) = applied(live_object) {
             with_applied_annotation(to_json(&applied)?, content)
         } else {
             // The annotation itself was removed or overwritten.
-            return Ok(true);
+            return Ok(Some(Edit::default()));
         };
         // An autoscaler or Argo Rollouts has taken a field over, as intended.
         let is_handed_over = |field: &&str| {
             !applied["spec"][field].is_null() && self.wanted["spec"][field].is_null()
         };
         if ["replicas", "selector"].iter().any(is_handed_over) {
-            return Ok(false);
+            return Ok(None);
         }
-        Ok(match self.api.dry_run(applied, json).await? {
-            Some(unedited) => fingerprint(&to_json(&unedited)?) != *found,
-            None => true,
-        })
+        let Some(unedited) = self.api.dry_run(applied, json).await? else {
+            return Ok(Some(Edit::default()));
+        };
+        let is_edited = fingerprint(&to_json(&unedited)?) != *found;
+        Ok(is_edited.then(|| Edit {
+            managers: displaced_managers(live_object.metadata(), unedited.metadata()),
+        }))
     }
 }
 
@@ -189,23 +202,23 @@ impl DriftTracker {
         let is_whole =
             applied_annotation(live_object.metadata()) == wanted && created_by_us(&json).is_none();
         let checked = if is_old || is_live_unchanged {
-            Ok(false)
+            Ok(None)
         } else {
-            task.is_edited(&live_object, &json, &print).await
+            task.find_edit(&live_object, &json, &print).await
         };
-        let is_edited = match checked {
-            Ok(is_edited) => is_edited,
+        let edit = match checked {
+            Ok(edit) => edit,
             Err(error @ HostError::Conflict(_)) => return Err(error),
             Err(error) if is_whole => return Err(HostError::DriftUnchecked(Box::new(error))),
             // A policy may deny the last applied object, and admit the one that is wanted now.
-            Err(_) => false,
+            Err(_) => None,
         };
-        if is_old || is_edited || !is_whole {
-            return Ok(self.found(
-                task,
-                is_edited.then_some("edited"),
-                SyncAction::Update(json),
-            ));
+        if let Some(Edit { managers }) = edit {
+            let found = self.found(task, Some("edited"), SyncAction::Update(json));
+            return Ok(Comparison { managers, ..found });
+        }
+        if is_old || !is_whole {
+            return Ok(self.found(task, None, SyncAction::Update(json)));
         }
         self.record_applied(task, &live_object)?;
         Ok(self.found(task, None, SyncAction::Keep(Box::new(live_object))))
@@ -242,7 +255,11 @@ impl DriftTracker {
         todo: SyncAction,
     ) -> Comparison {
         let drift = drift.filter(|_| self.reported.insert(task.key()));
-        Comparison { drift, todo }
+        Comparison {
+            drift,
+            managers: BTreeSet::new(),
+            todo,
+        }
     }
 
     /// Records the result of an apply.
@@ -256,6 +273,18 @@ impl DriftTracker {
         self.last_applied.insert(task.key(), left);
         Ok(())
     }
+}
+
+/// The other field managers that lose fields when an apply turns `live` into `restored`.
+fn displaced_managers(live: &ObjectMeta, restored: &ObjectMeta) -> BTreeSet<String> {
+    let displaced = live.managed_fields.iter().flatten().filter(|entry| {
+        let mut remaining = restored.managed_fields.iter().flatten();
+        !remaining.any(|it| it.manager == entry.manager && it.fields_v1 == entry.fields_v1)
+    });
+    displaced
+        .filter_map(|entry| entry.manager.clone())
+        .filter(|manager| manager != OBJECTS_MANAGER)
+        .collect()
 }
 
 /// The value of [`APPLIED`]: the object's JSON. For a ConfigMap or a large object it is only the owners and a digest.
@@ -355,6 +384,29 @@ mod tests {
         assert_eq!(fingerprint(&object), fingerprint(&later));
         later["metadata"]["labels"]["x"] = json!("2");
         assert_ne!(fingerprint(&object), fingerprint(&later));
+    }
+
+    #[test]
+    fn only_a_manager_that_loses_a_field_is_named() {
+        let entry =
+            |manager: &str, field: &str| json!({ "manager": manager, "fieldsV1": { field: {} } });
+        let metadata = |entries: Value| -> ObjectMeta {
+            serde_json::from_value(json!({ "managedFields": entries })).unwrap()
+        };
+        let status = entry("kube-controller-manager", "f:status");
+        let label = entry("kubectl-label", "f:metadata");
+        let scale = entry("kube-controller-manager", "f:spec");
+        let live = metadata(json!([
+            entry(OBJECTS_MANAGER, "f:data"),
+            status,
+            label,
+            scale
+        ]));
+        let restored = metadata(json!([entry(OBJECTS_MANAGER, "f:spec"), status, label]));
+        assert_eq!(
+            Vec::from_iter(displaced_managers(&live, &restored)),
+            ["kube-controller-manager"]
+        );
     }
 
     #[test]

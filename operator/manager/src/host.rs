@@ -688,7 +688,7 @@ impl Host for KubeHost {
             _ => self.poll_members(kind, key).await,
         };
         self.inputs = Some(cached);
-        if is_analysed(&resource) {
+        if kind.has_members() && is_analysed(&resource) {
             let members = health_addresses(pods);
             observed.metrics = self.shared.member_metrics.metrics(members).await;
         }
@@ -745,6 +745,10 @@ impl Host for KubeHost {
             caches.watches.check(["analysisruns"])?;
         }
         self.observation_error.clone().map_or(Ok(()), Err)
+    }
+
+    fn check_repeated_drift(&mut self) -> Result<(), HostError> {
+        self.drift_tracker.history.check(Instant::now())
     }
 
     async fn observe_unchanged(
@@ -858,6 +862,8 @@ impl Host for KubeHost {
         }
         if let Some(drift) = found.drift {
             self.shared.metrics.drifted(kind, drift);
+            let history = &mut self.drift_tracker.history;
+            history.record(format!("{kind} {name}"), found.managers, Instant::now());
             let event = Event {
                 warning: true,
                 reason: Reason::DRIFT_REPAIRED,
@@ -908,6 +914,17 @@ impl Host for KubeHost {
                 let object = json!({ "apiVersion": api_version });
                 Applier::new(client, namespace, &object, kind, name)
                     .delete(uid)
+                    .await
+            }
+            Action::PatchRolloutStatus {
+                name,
+                resource_version,
+                patch,
+            } => {
+                let (client, namespace) = (&self.shared.client, &self.seen()?.key.namespace);
+                let object = json!({ "apiVersion": "argoproj.io/v1alpha1" });
+                Applier::new(client, namespace, &object, "Rollout", name)
+                    .merge_status(resource_version, patch)
                     .await
             }
             Action::DeletePod { name, uid } => {

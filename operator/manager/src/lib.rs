@@ -15,6 +15,7 @@ mod check;
 mod dead_members;
 mod dependencies;
 mod drift;
+mod drift_history;
 mod election;
 mod events;
 mod foreign_policies;
@@ -56,5 +57,7 @@ const CLAIMS_MANAGER: &str = "quorate/claims";
 const SIZES_MANAGER: &str = "quorate/sizes";
 /// The field manager of pod owner references.
 const OWNERS_MANAGER: &str = "quorate/owners";
+/// The field manager of commands to a Rollout. An update by [`OBJECTS_MANAGER`] would be taken for its create.
+const COMMANDS_MANAGER: &str = "quorate/commands";
 /// The field manager of resource status.
 const STATUS_MANAGER: &str = "quorate/status";

@@ -181,6 +181,8 @@ pub fn application_rules() -> Vec<PolicyRule> {
     let types = quorate_plan::APPLICATION_TYPES.iter();
     types
         .map(|it| rule(it.group_version().0, &[it.plural], &verbs))
+        // Argo Rollouts takes promote, abort and retry from the status.
+        .chain([rule("argoproj.io", &["rollouts/status"], &["patch"])])
         .collect()
 }
 

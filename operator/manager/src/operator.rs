@@ -600,6 +600,7 @@ fn error_label(error: &HostError) -> &'static str {
         HostError::Refused(_) => "refused",
         HostError::Unavailable(_) => "unavailable",
         HostError::DriftUnchecked(cause) => error_label(cause),
+        HostError::RepeatedDrift(_) => "drift",
     }
 }
 

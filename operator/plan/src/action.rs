@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use quorate_wire::MemberRequest;
 use serde::Serialize;
+use serde_json::Value;
 use strum::{IntoStaticStr, VariantNames};
 
 use crate::MetadataPatch;
@@ -79,6 +80,14 @@ pub enum Action {
         name: String,
         /// Precondition: the observed pod's UID.
         uid: String,
+    },
+    /// Promotes, aborts or retries an Argo Rollout, whose controller takes commands from its status.
+    PatchRolloutStatus {
+        name: String,
+        /// Precondition: the observed Rollout's version, so that a command applies to no later step.
+        resource_version: String,
+        /// A JSON merge patch of `status`.
+        patch: Value,
     },
     /// Sends a request to a member's admin listener. It must stay the last variant, for [`Action::NAMES`].
     #[serde(rename = "Ask")]

@@ -1,6 +1,8 @@
 //! Revision history for `quorate rollout undo`: the last spec that was Ready, and the revision before it.
 
-use quorate_api::{Revisions, Status};
+use std::collections::BTreeSet;
+
+use quorate_api::{Release, Revisions, Status};
 use serde_json::{Map, Value};
 
 /// Spec fields that belong to no revision, so that an undo keeps them: size, storage, policies, and what members reload
@@ -43,6 +45,9 @@ const UNVERSIONED: [&str; 36] = [
     "ingress",
     "httpRoute",
 ];
+
+/// How many changed fields a message names.
+const MAX_NAMED_CHANGES: usize = 5;
 
 /// Records the spec once it is applied, for maintenance, and once the resource is Ready, for a rollback.
 pub(crate) fn record_spec(spec: &Value, is_applied: bool, is_ready: bool, status: &mut Status) {
@@ -87,6 +92,48 @@ pub(crate) fn undo_patch(resource: &Value) -> Option<Value> {
         recorded.filter_map(|field| parse(Revisions::json(&resource["status"])[field].as_str()?));
     let target = recorded.find(|revision| *revision != current)?;
     Some(merge_patch(&current, &target))
+}
+
+/// Names the revision of `spec` in a message, by how it differs from the last Ready one. It quotes
+/// no value but the image, because a value may be long or secret.
+pub(crate) fn describe_revision(spec: Option<&Value>, target: &Release, status: &Status) -> String {
+    let mut changes = Vec::new();
+    let stable = status.internal.stable_spec.as_deref().and_then(parse);
+    if let Some((stable, spec)) = stable.zip(spec) {
+        add_changed_fields("spec", &stable, &revision(spec), &mut changes);
+    }
+    // The operator's default image changes without the spec.
+    if status
+        .stable
+        .as_ref()
+        .is_some_and(|it| it.image != target.image)
+    {
+        changes.retain(|field| field != "spec.image");
+        changes.insert(0, format!("the image to {}", target.image));
+    }
+    if changes.len() > MAX_NAMED_CHANGES {
+        let others = changes.split_off(MAX_NAMED_CHANGES - 1).len();
+        changes.push(format!("{others} more fields"));
+    }
+    match changes.as_slice() {
+        [] => "the new revision".to_owned(),
+        [only] => format!("the revision that changes {only}"),
+        [first @ .., last] => format!("the revision that changes {} and {last}", first.join(", ")),
+    }
+}
+
+fn add_changed_fields(path: &str, from: &Value, to: &Value, fields: &mut Vec<String>) {
+    if from == to {
+        return;
+    }
+    let objects = [from, to].into_iter().filter_map(Value::as_object);
+    let names: BTreeSet<_> = objects.flat_map(Map::keys).collect();
+    if names.is_empty() {
+        fields.push(path.to_owned());
+    }
+    for name in names {
+        add_changed_fields(&format!("{path}.{name}"), &from[name], &to[name], fields);
+    }
 }
 
 fn parse(spec: &str) -> Option<Value> {
@@ -151,6 +198,40 @@ mod tests {
             undo(&[first, second, scaled.clone()], &scaled),
             Some(json!({ "limits": { "a": 1 }, "image": null }))
         );
+    }
+
+    #[test]
+    fn a_revision_is_named_by_what_it_changes() {
+        let release = |image: &str| Release {
+            image: image.into(),
+            version: None,
+        };
+        let mut status = Status {
+            stable: Some(release("a")),
+            ..Status::default()
+        };
+        record(
+            &json!({ "image": "a", "members": 3, "limits": { "b": 1 } }),
+            &mut status,
+        );
+        let name = |spec: Value, image| describe_revision(Some(&spec), &release(image), &status);
+        assert_eq!(
+            name(
+                json!({ "image": "a", "members": 5, "limits": { "b": 2 } }),
+                "a"
+            ),
+            "the revision that changes spec.limits.b"
+        );
+        assert_eq!(
+            name(json!({ "image": "z", "env": ["secret"] }), "z"),
+            "the revision that changes the image to z, spec.env and spec.limits.b"
+        );
+        assert_eq!(
+            name(json!({ "image": "a", "limits": { "b": 1 } }), "a"),
+            "the new revision"
+        );
+        let many = json!({ "image": "a", "c": 1, "d": 1, "e": 1, "f": 1, "g": 1 });
+        assert!(name(many, "a").ends_with("spec.f and 2 more fields"));
     }
 
     #[test]

@@ -64,11 +64,20 @@ pub fn wait_for_new_pods(app: &Resource, change: impl FnOnce() -> Result<()>) ->
 
 /// Waits until `Ready` has this reason, and this text in its message.
 pub fn wait_for_reason(app: &Resource, reason: &str, text: &str) -> Result<()> {
+    wait_for_condition(app, "Ready", reason, text)
+}
+
+/// Like [`wait_for_reason`], for `Degraded`.
+pub fn wait_for_degraded(app: &Resource, reason: &str, text: &str) -> Result<()> {
+    wait_for_condition(app, "Degraded", reason, text)
+}
+
+fn wait_for_condition(app: &Resource, type_: &str, reason: &str, text: &str) -> Result<()> {
     wait(&format!("{} reports {reason}", app.name), || {
         let resource = app.resource()?;
-        let ready = condition(&resource, "Ready").context("no condition")?;
-        ensure!(ready.1 == reason && ready.2.contains(text), "{ready:?}");
-        println!("{}", ready.2);
+        let found = condition(&resource, type_).context("no condition")?;
+        ensure!(found.1 == reason && found.2.contains(text), "{found:?}");
+        println!("{}", found.2);
         Ok(Some(()))
     })
 }

@@ -1,5 +1,6 @@
 //! Kubernetes tests of WebApp. The fast tier runs [`check`], and the soak runs all.
 
+mod decisions;
 mod fixture;
 mod objects;
 mod rollouts;

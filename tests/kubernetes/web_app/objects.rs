@@ -3,8 +3,11 @@
 use anyhow::{Result, ensure};
 use serde_json::json;
 
-use super::fixture::{IMAGE, check_no_drift, create, exec, wait_for_new_pods, wait_for_reason};
+use super::fixture::{
+    IMAGE, check_no_drift, create, exec, wait_for_degraded, wait_for_new_pods, wait_for_reason,
+};
 use crate::cluster::{Cluster, go_module, run, wait};
+use crate::resource::Resource;
 
 const OPTIONAL: &str = "hpa,ingress,httproute,servicemonitor,networkpolicy";
 
@@ -25,6 +28,7 @@ pub fn check_objects(cluster: &Cluster) -> Result<()> {
     });
     let app = create(cluster, "full", spec)?;
     app.wait_ready()?;
+    check_refused_route(&app)?;
     let replicas =
         || anyhow::Ok(cluster.get(&["deployment", "full-web"])?["spec"]["replicas"].take());
     let wait_replicas = |count: i32| {
@@ -71,11 +75,42 @@ pub fn check_objects(cluster: &Cluster) -> Result<()> {
     }))?;
     wait_optional(0)?;
     wait_replicas(1)?;
-    cluster.kubectl(&["scale", "deployment/full-web", "--replicas=2"])?;
-    wait_replicas(1)?;
+    for _ in 0..3 {
+        cluster.kubectl(&["scale", "deployment/full-web", "--replicas=2"])?;
+        wait_replicas(1)?;
+    }
+    wait_for_degraded(&app, "RepeatedDrift", "kubectl keeps changing Deployment")?;
     ensure!(check_no_drift(&app).is_err(), "drift was not reported");
     app.delete()?;
     app.wait_gone()
+}
+
+/// Writes the route's status as a gateway's controller would.
+fn check_refused_route(app: &Resource) -> Result<()> {
+    let set_accepted = |status: &str| {
+        let condition = json!({
+            "type": "Accepted", "status": status, "reason": "NotAllowedByListeners", "message": "",
+            "lastTransitionTime": "2020-01-01T00:00:00Z",
+        });
+        let parent = json!({
+            "parentRef": { "name": "public" }, "controllerName": "example.com/gateway",
+            "conditions": [condition],
+        });
+        let patch = json!({ "status": { "parents": [parent] } }).to_string();
+        let command = [
+            "patch",
+            "httproute/full-web",
+            "--subresource=status",
+            "--type=merge",
+            "-p",
+            &patch,
+        ];
+        app.cluster.kubectl(&command)
+    };
+    set_accepted("False")?;
+    wait_for_degraded(app, "RouteRefused", "NotAllowedByListeners")?;
+    set_accepted("True")?;
+    wait_for_degraded(app, "Healthy", "")
 }
 
 pub fn check_failures(cluster: &Cluster) -> Result<()> {

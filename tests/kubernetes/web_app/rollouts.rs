@@ -5,13 +5,16 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use quorate_plan::INSTANCE;
 use quorate_testkit::Credentials;
 use quorate_testkit::Prometheus;
 use serde_json::{Value, json};
 
+use super::decisions;
 use super::fixture::{check_no_drift, create, wait_for_new_pods, wait_for_reason};
 use crate::cluster::{Cluster, run, wait};
 use crate::install::PROMETHEUS;
+use crate::pods::pods;
 use crate::resource::Resource;
 use crate::service_load::fails_no_request;
 use crate::stages::{in_parallel, poll_during};
@@ -27,6 +30,25 @@ pub fn check(cluster: &Cluster) -> Result<()> {
     let standard = json!({ "monitoring": { "path": METRICS, "scrapeInterval": "1s" }, "slo": { "minFailures": 3 } });
     let mut custom = standard.clone();
     custom["slo"]["queries"] = queries;
+    let with_rollout = |rollout: Value, env: Value| {
+        let mut spec = standard.clone();
+        spec["rollout"] = rollout;
+        spec["env"] = env["env"].clone();
+        spec
+    };
+    let switching = |seconds: u32| json!({ "strategy": "BlueGreen", "analyseSeconds": seconds, "minRequests": 3 });
+    let slow = with_rollout(
+        switching(decisions::LONG_ANALYSIS_SECONDS),
+        answering("200"),
+    );
+    let slow = create(cluster, "slow", slow)?;
+    let failing = create(
+        cluster,
+        "failing",
+        with_rollout(switching(15), answering("500")),
+    )?;
+    let steps = json!({ "steps": [{ "weight": 50, "pause": true }], "analyseSeconds": 15, "minRequests": 0 });
+    let stepped = create(cluster, "stepped", with_rollout(steps, answering("200")))?;
     let canary = create(cluster, "canary", standard)?;
     let blue_green = create(cluster, "blue-green", custom.clone())?;
     let gated = create(cluster, "gated", custom)?;
@@ -39,19 +61,18 @@ pub fn check(cluster: &Cluster) -> Result<()> {
     let folder = tempfile::tempdir()?;
     let prometheus = Prometheus::start(folder.path(), PROMETHEUS, &json!([]), rules)?;
     let load_and_scrape = || {
+        let apps = [&canary, &blue_green, &gated, &slow, &failing, &stepped];
+        let selector = format!("{INSTANCE} in ({})", apps.map(|app| app.name).join(","));
         let mut targets = Vec::new();
-        for app in [&canary, &blue_green, &gated] {
-            for pod in app
-                .members()?
-                .into_values()
-                .filter(|pod| !pod.address.is_empty())
-            {
-                let address = format!("{}:8080", pod.address);
-                // A pod may be starting or stopping.
-                let _ = request(&address);
-                let labels = json!({ "namespace": cluster.namespace, "pod": pod.pod, "__metrics_path__": METRICS });
-                targets.push(json!({ "targets": [address], "labels": labels }));
+        for pod in pods(cluster, &selector)?.into_values() {
+            if pod.address.is_empty() {
+                continue;
             }
+            let address = format!("{}:8080", pod.address);
+            // A pod may be starting or stopping.
+            let _ = request(&address);
+            let labels = json!({ "namespace": cluster.namespace, "pod": pod.pod, "__metrics_path__": METRICS });
+            targets.push(json!({ "targets": [address], "labels": labels }));
         }
         prometheus.retarget(&json!(targets))
     };
@@ -66,6 +87,18 @@ pub fn check(cluster: &Cluster) -> Result<()> {
                 "the error budget",
                 Box::new(|| check_gate(&gated, &prometheus)),
             ),
+            (
+                "no metrics, and a long analysis",
+                Box::new(|| decisions::check_unscraped_and_long(&slow)),
+            ),
+            (
+                "an inconclusive switch",
+                Box::new(|| decisions::check_inconclusive_switch(&failing)),
+            ),
+            (
+                "a canary's commands",
+                Box::new(|| decisions::check_canary_commands(&stepped)),
+            ),
         ])
     })
 }
@@ -79,7 +112,7 @@ fn request(address: &str) -> Result<usize> {
 }
 
 /// A revision that answers with this status.
-fn answering(status: &str) -> Value {
+pub(super) fn answering(status: &str) -> Value {
     json!({ "env": [{ "name": "STATUS", "value": status }] })
 }
 
@@ -111,7 +144,12 @@ fn check_strategy(app: &Resource, strategy: &str) -> Result<()> {
     replace_pods(answering("201"))?;
 
     app.patch(&json!({ "rollout": { "minRequests": 1_000_000 }, "env": answering("202")["env"] }))?;
-    wait_for_reason(app, "RolloutPaused", "Inconclusive")?;
+    let reason = if strategy == "Canary" {
+        "RolloutPaused"
+    } else {
+        "RolledBack"
+    };
+    wait_for_reason(app, reason, "minRequests")?;
     check_no_drift(app)?;
     replace_pods(json!({ "rollout": null }))?;
     app.delete()

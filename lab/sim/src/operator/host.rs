@@ -291,6 +291,11 @@ impl<'w, M: Members> SimHost<'w, M> {
                 set.filter(|set| has_uid(&set.metadata, uid))?;
                 cluster.api.orphan(name);
             }
+            Action::PatchRolloutStatus { name, .. } => {
+                cluster.check(Err(format!(
+                    "a store has no Rollout, but {name} is patched"
+                )));
+            }
             // Only an edit of a setting makes an object obsolete.
             Action::DeleteObject { name, .. } if cluster.user.settings.is_empty() => {
                 cluster.check(Err(format!("{name} is deleted")));

@@ -84,6 +84,7 @@ pub(super) fn check_action(
         Action::LabelClaim { .. }
         | Action::OwnPod { .. }
         | Action::OrphanSet { .. }
+        | Action::PatchRolloutStatus { .. }
         | Action::DeleteObject { .. } => {}
     }
     Ok(())

@@ -176,10 +176,11 @@ impl Simulation for Operator {
     fn missing(counters: &Counters) -> Vec<&'static str> {
         // All versions have the same feature level here. `Pools` covers raising it.
         let required = coverage(*KIND).filter(|what| *what != "RaiseLevel");
-        // The dry run's tests cover the removal of a pool, and a change of labels.
+        // The dry run's tests cover the removal of a pool, and a change of labels. Only a WebApp
+        // has a Rollout.
         let actions = Action::NAMES
             .into_iter()
-            .filter(|name| !["DeleteObject", "LabelClaim"].contains(name));
+            .filter(|name| !["DeleteObject", "LabelClaim", "PatchRolloutStatus"].contains(name));
         counters.without(
             required
                 .chain(actions)

@@ -70,7 +70,7 @@ pub struct Rollout {
     /// How long each analysis compares the new pods with `slo`. At least three scrape intervals.
     #[schemars(range(min = 10, max = 86_400))]
     pub analyse_seconds: i32,
-    /// With fewer requests to the new pods, an analysis is inconclusive and the rollout pauses.
+    /// With fewer requests to the new pods, a canary pauses, and a blue-green rollout is rolled back.
     #[schemars(range(min = 0, max = 1_000_000))]
     pub min_requests: i32,
 }

@@ -119,6 +119,27 @@ impl CounterAnalysis<'_, '_> {
         sides
     }
 
+    /// Describes the first canary whose metrics cannot be read, while those of a stable member can.
+    pub fn unreadable_canary(&self) -> Option<String> {
+        let members = self.member_sets.iter().flat_map(|member_set| {
+            let view = member_set.view();
+            let existing = view.members.values().filter(|member| member.pod.is_some());
+            existing.map(move |member| {
+                let pod = view.pod_name(member.ordinal);
+                (
+                    view.is_updated(member),
+                    view.metrics.contains_key(&pod),
+                    pod,
+                )
+            })
+        });
+        let (new, stable): (Vec<_>, Vec<_>) = members.partition(|(is_new, ..)| *is_new);
+        let (.., pod) = new.iter().find(|(_, is_read, _)| !is_read)?;
+        stable.iter().any(|(_, is_read, _)| *is_read).then(|| {
+            format!("the metrics of {pod} cannot be read, although those of the stable members can")
+        })
+    }
+
     /// Describes the first canary that uses too much memory, and whether a stable member does too.
     pub fn memory_pressure(&self) -> Option<(String, bool)> {
         let over_limit = self.member_sets.iter().flat_map(|member_set| {
@@ -212,6 +233,10 @@ impl Analysis for CounterAnalysis<'_, '_> {
         if let Some((message, false)) = memory_pressure {
             // This fails the canary even without traffic.
             return Some(Verdict::Failed(message));
+        }
+        if let Some(message) = self.unreadable_canary() {
+            // A single failed scrape at the end of the window must not decide.
+            return window.is_overdue.then_some(Verdict::Failed(message));
         }
         let sides = self.compare_since(&recorded.baseline);
         let objectives = || self.plan.objectives.iter().zip(&sides);

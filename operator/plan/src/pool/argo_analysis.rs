@@ -5,7 +5,7 @@ use quorate_api::Progress;
 use serde_json::json;
 
 use super::analysis::{Analysis, AnalysisWindow, CounterAnalysis, MIN_REQUESTS, Verdict};
-use crate::slo::{AnalysisQuery, Bounds, REVISION};
+use crate::slo::{AnalysisQuery, Bounds, REVISION, SCRAPED};
 use crate::{AnalysisRun, Argo, INSTANCE_ID};
 
 /// How long a finished run is kept for inspection.
@@ -99,6 +99,9 @@ impl ArgoAnalysis<'_, '_> {
                     format!("{}: {times:.1} times the tolerated ratio", objective.violation)
                 }
                 (Some(objective), None) => objective.violation.clone(),
+                (None, _) if name == SCRAPED => {
+                    "Prometheus scrapes the stable members, but none with the new revision".to_owned()
+                }
                 (None, value) => format!(
                     "only {:.0} requests were counted for the new revision (by the label `{REVISION}`), and fewer than {MIN_REQUESTS} are inconclusive",
                     value.unwrap_or_default()

@@ -272,9 +272,10 @@ impl<'p, 'a> CanaryProgress<'p, 'a> {
             is_led_by_canary: old.leads,
             is_argo_fallback: *self.view.argo == Argo::NoPrometheus,
         };
+        let unreadable = counters.unreadable_canary();
         let analysis = choose_analysis(self.view.argo, counters);
         if !analysis.has_begun(old) {
-            return self.begin_analysis(old, &*analysis, is_late);
+            return self.begin_analysis(old, &*analysis, unreadable, is_late);
         }
         let span = AnalysisWindow {
             duration: wanted,
@@ -307,7 +308,14 @@ impl<'p, 'a> CanaryProgress<'p, 'a> {
     }
 
     /// Starts the analysis once the canaries have their share of the load and the baseline counts are known.
-    fn begin_analysis(&self, old: &Progress, analysis: &dyn Analysis, is_late: bool) -> Step {
+    /// `unreadable` is [`CounterAnalysis::unreadable_canary`].
+    fn begin_analysis(
+        &self,
+        old: &Progress,
+        analysis: &dyn Analysis,
+        unreadable: Option<String>,
+        is_late: bool,
+    ) -> Step {
         if let Some((lacks, request_step)) = self
             .member_sets
             .iter()
@@ -333,6 +341,9 @@ impl<'p, 'a> CanaryProgress<'p, 'a> {
                     .and(Step::waits(Reason::ANALYSING, text))
             }
             None if is_late => {
+                if let Some(why) = unreadable {
+                    return self.roll_back(old, why);
+                }
                 let text = "the metrics of members with the new revision cannot be read";
                 self.await_approval(old, text.to_owned())
             }

@@ -13,6 +13,7 @@ use super::colocation;
 use super::deleted_claims;
 use super::member_set::MemberSet;
 use super::observed_members::Member;
+use super::planned_restart;
 use super::predicates::error_budget_allows;
 use super::problems::{self, is_warning, kind_problem, problem};
 use super::rollout;
@@ -22,7 +23,7 @@ use super::stuck;
 use super::view::{View, is_synced};
 use super::volumes;
 use crate::health::{Activity, Health, Rank, Readiness};
-use crate::{Applied, Event, Objects, Refusal, StatusResponse};
+use crate::{Applied, Event, Objects, Refusal, StatusResponse, history};
 
 /// Updates the status fields common to all kinds. Returns what the conditions are written from.
 pub fn update_status(
@@ -43,9 +44,10 @@ pub fn update_status_with_warning(
     generation: Option<i64>,
     status: &mut Status,
 ) -> Health {
+    let is_restart = planned_restart::explains_outage(member_sets, step);
     // Corruption in one pool comes before the symptoms that it causes in the others.
     let problems = member_sets.iter().filter_map(|member_set| {
-        let found = degradation(*member_set, step)?;
+        let found = degradation(*member_set, step, is_restart)?;
         Some(terminating_set(member_set.view(), step, found.0).unwrap_or(found))
     });
     let problem = problems.min_by_key(|(reason, _)| {
@@ -173,7 +175,12 @@ fn health(
 }
 
 /// The cause for the `Degraded` condition: something that needs a repair or the user.
-fn degradation(member_set: &dyn MemberSet<'_>, step: &Step) -> Option<ReasonMessage> {
+/// `is_restart` is true during a planned outage of any pool, on which the others may depend.
+fn degradation(
+    member_set: &dyn MemberSet<'_>,
+    step: &Step,
+    is_restart: bool,
+) -> Option<ReasonMessage> {
     let view = member_set.view();
     let mut refusals = step.refusals.iter();
     if let Some(foreign) = refusals.find(|refused| refused.refusal == Refusal::ForeignClaim) {
@@ -188,7 +195,7 @@ fn degradation(member_set: &dyn MemberSet<'_>, step: &Step) -> Option<ReasonMess
     if found.is_some() {
         return found;
     }
-    if let Some(outage) = member_set.outage() {
+    if let Some(outage) = member_set.outage().filter(|_| !is_restart) {
         return outage.degraded_message.map(|text| (outage.reason, text));
     }
     let dependency = step.busy.clone();
@@ -201,7 +208,7 @@ fn degradation(member_set: &dyn MemberSet<'_>, step: &Step) -> Option<ReasonMess
     if found.is_some() {
         return found;
     }
-    if step.is_busy_with(Reason::UPGRADING) {
+    if is_restart || step.is_busy_with(Reason::UPGRADING) {
         return None;
     }
     match member_set.unhealthy_members() {
@@ -238,15 +245,15 @@ fn stalled_recovery(view: &View<'_>) -> Option<ReasonMessage> {
 
 /// The spec still requests a revision that was rolled back. The user must change it or retry.
 fn rolled_back(view: &View<'_>) -> Option<ReasonMessage> {
-    let rollout = view
-        .old_status?
-        .rollout
-        .as_ref()
-        .filter(|_| view.is_rolled_back())?;
+    let status = view.old_status.filter(|_| view.is_rolled_back())?;
+    let rollout = status.rollout.as_ref()?;
     let why = rollout.progress.as_ref().map(|progress| &progress.message);
-    let (image, resource) = (&rollout.target.image, view.pool.owner.qualified_name());
+    let spec = status.internal.applied_spec.as_deref();
+    let spec = spec.and_then(|text| serde_json::from_str(text).ok());
+    let revision = history::describe_revision(spec.as_ref(), &rollout.target, status);
+    let resource = view.pool.owner.qualified_name();
     let text = format!(
-        "the revision with {image} was rolled back: {}. The spec still requests it: change the spec, or retry with `quorate rollout retry {resource}`",
+        "{revision} was rolled back: {}. The spec still requests it: change the spec, or retry with `quorate rollout retry {resource}`",
         why.map_or("", String::as_str)
     );
     Some((Reason::ROLLED_BACK, view.advice(&text)))
@@ -359,6 +366,10 @@ fn first_not_ready_reason(
     step: &Step,
     problem: Option<&ReasonMessage>,
 ) -> Option<ReasonMessage> {
+    if problem.is_none() && planned_restart::explains_outage(member_sets, step) {
+        let text = "no clients are served until the planned restart has finished";
+        return Some((Reason::UPGRADING, text.to_owned()));
+    }
     // A lost member comes before the phase that waits for it, or Argo CD would report progress.
     let mut views = member_sets.iter().map(|member_set| member_set.view());
     let has_lost_member = views.any(|view| unresponsive_members(view).is_some());

@@ -25,6 +25,7 @@ mod gate;
 mod independent;
 mod member_set;
 mod observed_members;
+mod planned_restart;
 mod predicates;
 mod problems;
 mod process_state;
@@ -44,7 +45,7 @@ pub(crate) mod stuck;
 mod view;
 pub(crate) mod volumes;
 
-pub(crate) use availability::unresponsive_members;
+pub(crate) use availability::{is_removed, is_starting, unresponsive_members};
 pub use backup::BACKUP;
 pub(crate) use backup::{Backups, RETRY_DELAY as BACKUP_RETRY_DELAY};
 pub use backup_source::{BackupSource, SourceState};
@@ -73,6 +74,7 @@ pub use removed_tokens::RemovedTokens;
 pub(crate) use report::{
     endpoint_urls, member_entries, report_budget, report_status, saturating, version_numbers,
 };
+pub(crate) use rollout_plan::requested_verb;
 pub use rollout_plan::{ROLLOUT, RolloutVerb, is_analysed};
 pub use shard_loss::ShardReports;
 pub use spec::{

@@ -67,14 +67,12 @@ impl RolloutPlan {
     ) -> Self {
         let rollout = status.and_then(|status| status.rollout.as_ref());
         let progress = rollout.and_then(|rollout| rollout.progress.as_ref());
-        let annotations = meta.annotations.as_ref();
-        let command = annotations.and_then(|annotations| annotations.get(ROLLOUT));
         let mut plan = RolloutPlan {
             spec: pool.rollout.clone(),
             objectives,
             template,
             generation: meta.generation,
-            command: command.and_then(|command| parse_command(command)),
+            command: command(meta),
             is_rolled_back: false,
         };
         let rolled_back = progress.filter(|progress| progress.phase == RolloutPhase::RolledBack);
@@ -98,20 +96,34 @@ impl RolloutPlan {
         (progress.template == self.template && !was_rolled_back).then_some(progress)
     }
 
-    /// Whether the user gave this command for the current phase. An abort is valid for the whole rollout.
+    /// Whether the user gave this command for the current phase.
     pub fn was_requested(&self, verb: RolloutVerb, progress: &Progress) -> bool {
-        let requested = match verb {
-            RolloutVerb::Abort => &progress.started_at,
-            RolloutVerb::Promote | RolloutVerb::Retry => &progress.since,
-        };
         self.command
-            .is_some_and(|(command, at)| command == verb && at >= requested.0)
+            .is_some_and(|command| command.0 == verb && applies(command, progress))
     }
 
     /// The current step. `None` after the last one.
     pub fn step(&self, progress: &Progress) -> Option<&RolloutStep> {
         self.spec.steps.get(usize::try_from(progress.step).ok()?)
     }
+}
+
+/// The user's command for the current phase of a resource's rollout.
+pub(crate) fn requested_verb(meta: &ObjectMeta, progress: &Progress) -> Option<RolloutVerb> {
+    let (verb, _) = command(meta).filter(|it| applies(*it, progress))?;
+    Some(verb)
+}
+
+/// A command is valid for the phase whose time it quotes, and an abort for the whole rollout.
+fn applies((verb, at): (RolloutVerb, Timestamp), progress: &Progress) -> bool {
+    match verb {
+        RolloutVerb::Abort => at >= progress.started_at.0,
+        RolloutVerb::Promote | RolloutVerb::Retry => at >= progress.since.0,
+    }
+}
+
+fn command(meta: &ObjectMeta) -> Option<(RolloutVerb, Timestamp)> {
+    parse_command(meta.annotations.as_ref()?.get(ROLLOUT)?)
 }
 
 fn parse_command(command: &str) -> Option<(RolloutVerb, Timestamp)> {

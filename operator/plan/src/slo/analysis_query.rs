@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::burn_rate::decimal;
 use super::objective::Objective;
+use super::scrape_check::{SCRAPED, ScrapeCheck};
 use super::series::MetricTarget;
 use crate::common::owner::Owner;
 
@@ -64,7 +65,7 @@ impl AnalysisQuery {
         }
     }
 
-    /// The metrics of an AnalysisRun: one for each objective, and one for the number of requests.
+    /// The metrics of an AnalysisRun: one for each objective, one for the scrapes, and one for the number of requests.
     pub fn metrics(&self, objectives: &[Objective], prometheus: &str) -> Vec<Value> {
         let request_count = self.answered(objectives);
         let interval = (self.bounds.seconds / MEASUREMENTS).clamp(5, 60);
@@ -88,7 +89,15 @@ impl AnalysisQuery {
             "failureCondition": "false",
             "provider": { "prometheus": { "address": prometheus, "query": request_count } },
         });
-        per_objective.chain([enough]).collect()
+        // A canary without any series is only inconclusive: the scrape job may lack the label `revision`.
+        let unscraped = ScrapeCheck::new(&self.all, &self.canary, &self.range()).failing();
+        let scraped = json!({
+            "name": SCRAPED,
+            "initialDelay": format!("{}s", self.bounds.seconds + DELAY_SECONDS),
+            "successCondition": "len(result) == 0",
+            "provider": { "prometheus": { "address": prometheus, "query": unscraped } },
+        });
+        per_objective.chain([scraped, enough]).collect()
     }
 
     /// The miss ratio divided by the tolerated one: the objective's, or twice that of the stable members. Empty if it passes.
@@ -148,14 +157,12 @@ impl Objective {
 
 #[cfg(test)]
 mod tests {
-    use std::process::Command;
-
     use quorate_api::Slo;
 
     use super::*;
-    use crate::slo::RequestClass;
     use crate::slo::rules::Labels;
     use crate::slo::series::{REVISION, format_series};
+    use crate::slo::{RequestClass, promtool};
 
     /// A one-minute window.
     const BOUNDS: Bounds = Bounds {
@@ -241,7 +248,7 @@ mod tests {
             });
             // There are no latency series.
             let slow = json!({ "expr": query(1), "eval_time": "60s", "exp_samples": [] });
-            let request_count = format!("round({}, 10)", query(2));
+            let request_count = format!("round({}, 10)", query(3));
             let request_count =
                 json!({ "expr": request_count, "eval_time": "60s", "exp_samples": sample(new.0 * 12) });
             json!({
@@ -249,20 +256,6 @@ mod tests {
                 "promql_expr_test": checks.into_iter().chain([slow, request_count]).collect::<Vec<_>>(),
             })
         });
-        let file = std::env::temp_dir().join(format!("quorate-look-{}.json", std::process::id()));
-        let rule_tests = json!({ "evaluation_interval": "5s", "tests": tests });
-        std::fs::write(&file, rule_tests.to_string()).unwrap();
-        let promtool = Command::new("promtool")
-            .args(["test", "rules"])
-            .arg(&file)
-            .output();
-        std::fs::remove_file(&file).unwrap();
-        let output =
-            promtool.expect("`make test` fetches promtool; it is in Debian's package prometheus");
-        assert!(
-            output.status.success(),
-            "{}",
-            String::from_utf8_lossy(&output.stderr)
-        );
+        promtool::assert_passes("analysis", &tests);
     }
 }

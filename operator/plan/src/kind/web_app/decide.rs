@@ -7,8 +7,8 @@ use quorate_api::web_app::WebAppStatus;
 use serde_json::json;
 
 use super::plan::{Hold, Plan};
-use super::status;
 use super::validate::ValidWebApp;
+use super::{argo_rollout, status};
 use crate::pool::is_ready;
 use crate::{
     Action, CONFIG_HASH, Decision, Health, Object, Observed, Stage, WaitLimit, history, wait,
@@ -33,6 +33,7 @@ pub(super) fn decide(
         requeue_after: POLL_INTERVAL,
         wait_limit: WaitLimit::Short,
         remaining_work: None,
+        leadership: None,
     };
     let status = &mut decision.status;
     status::count_pods(observed, &mut status.common);
@@ -52,11 +53,15 @@ pub(super) fn decide(
         health.is_ready(),
         &mut status.common,
     );
-    decision.wait_limit = status::wait_limit(&plan);
+    let progress = status.common.rollout.as_ref();
+    let progress = progress.and_then(|it| it.progress.as_ref());
+    let command = progress.and_then(|it| argo_rollout::command(&plan, it));
+    decision.wait_limit = status::wait_limit(&plan, progress, now);
     wait::enforce_deadline(&mut decision, observed, now);
     if !app.is_frozen() {
         decision.stage = Some(Stage::default());
         decision.actions = [prune(&plan), replace_stuck_pods(&plan)].concat();
+        decision.actions.extend(command);
         if let Some(Hold::Budget(refused)) = plan.hold {
             decision.refusals.push(refused);
         }

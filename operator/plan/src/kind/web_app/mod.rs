@@ -1,12 +1,14 @@
 //! The operator's support for WebApp resources. It builds standard objects, and leaves scaling and
 //! rollouts to their controllers.
 
+mod argo_rollout;
 mod config_sources;
 mod decide;
 mod monitoring;
 mod network;
 mod plan;
 mod pod;
+mod startup;
 mod status;
 mod surge;
 #[cfg(test)]

@@ -179,13 +179,18 @@ impl<'a> Plan<'a> {
     /// Whether the status of the live workload describes the wanted template.
     pub fn is_observed(&self) -> bool {
         let live = &self.live;
-        // A Rollout has it as a string.
-        let observed = live["status"]["observedGeneration"].to_string();
         self.hold.is_none()
             && live["kind"] == workload::kind(self.app)
             && live["spec"]["template"]["metadata"]["annotations"][CONFIG_HASH]
                 == *self.config_hash()
-            && observed.trim_matches('"').parse().ok() == live["metadata"]["generation"].as_i64()
+            && self.is_live_status_current()
+    }
+
+    /// Whether the status of the live workload describes that workload's spec.
+    pub fn is_live_status_current(&self) -> bool {
+        // A Rollout has it as a string.
+        let observed = self.live["status"]["observedGeneration"].to_string();
+        observed.trim_matches('"').parse().ok() == self.live["metadata"]["generation"].as_i64()
     }
 
     /// A number of pods in the status of the live workload.

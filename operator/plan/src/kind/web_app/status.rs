@@ -3,17 +3,23 @@
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use quorate_api::web_app::{Security, WebAppStatus};
-use quorate_api::{ConditionType, Pods, Release, Resources, Rollout, Service, Status, condition};
+use quorate_api::{
+    ConditionType, Pods, Progress, Release, Resources, Rollout, RolloutPhase, Service, Status,
+    condition,
+};
 use serde_json::{Value, json};
 
 use super::plan::{Hold, Plan, has_ended};
 use super::uses::ignores_access;
 use super::validate::{APP, is_served};
+use super::{argo_rollout, startup};
+use crate::common::advice;
 use crate::health::{Activity, Health, Rank, Readiness};
+use crate::plural::counted;
 use crate::pool::stuck::{pod_failure, scheduling_failure};
-use crate::pool::{Member, is_ready, report_budget};
+use crate::pool::{is_ready, report_budget};
 use crate::{
-    Event, Observed, Reason, ReasonMessage, Refusal, WaitLimit, proxy_address, proxy_port,
+    Event, Observed, Reason, ReasonMessage, Refusal, WaitLimit, history, proxy_address, proxy_port,
 };
 
 /// New pods have no metrics at first, so an autoscaler's failure is reported only after this time.
@@ -63,9 +69,10 @@ pub(super) fn update(
     }
     report_budget(plan.observed.budget, status);
 
-    let pending = pending(plan, status);
-    record_revision(plan, pending.is_none(), status);
-    let problem = problem(plan, now);
+    let progress = argo_rollout::progress(plan, now);
+    let pending = pending(plan, progress.as_ref(), status);
+    record_revision(plan, pending.is_none(), progress, status);
+    let problem = problem(plan, status, now);
     let before = condition(&status.conditions, ConditionType::Degraded);
     let is_new = |(reason, message): &ReasonMessage| {
         before.is_none_or(|it| it.reason != reason.name())
@@ -106,7 +113,8 @@ fn assess(
     if is_count_overridden(plan) {
         ready += "; the autoscaler sets their number, not spec.replicas";
     }
-    let blocker = problem.filter(|it| it.0 != Reason::AUTOSCALING_FAILED);
+    let blocker =
+        problem.filter(|it| ![Reason::AUTOSCALING_FAILED, Reason::ROUTE_REFUSED].contains(&it.0));
     health.readiness = match pending {
         Some(work) => Readiness::NotReady(blocker.unwrap_or(work)),
         None => Readiness::Ready((Reason::AS_SPECIFIED, ready)),
@@ -114,8 +122,13 @@ fn assess(
 }
 
 /// What keeps the resource from being Ready. The autoscaler's changes above its minimum do not.
-fn pending(plan: &Plan<'_>, status: &Status) -> Option<ReasonMessage> {
-    let (app, live) = (plan.app, &plan.live["status"]);
+fn pending(plan: &Plan<'_>, progress: Option<&Progress>, status: &Status) -> Option<ReasonMessage> {
+    let app = plan.app;
+    let awaited = progress.and_then(|it| match it.phase {
+        RolloutPhase::Paused => Some((Reason::ROLLOUT_PAUSED, it.message.clone())),
+        RolloutPhase::Analysing => Some((Reason::ANALYSING, it.message.clone())),
+        RolloutPhase::Updating | RolloutPhase::RolledBack => None,
+    });
     let (ready, wanted) = (
         plan.count("readyReplicas")
             .min(status.ready_replicas.into()),
@@ -123,22 +136,12 @@ fn pending(plan: &Plan<'_>, status: &Status) -> Option<ReasonMessage> {
     );
     let is_scaled =
         ready >= wanted.into() && (app.autoscaling().is_some() || status.replicas == wanted);
-    let counts = format!("{ready} pods are ready, and {wanted} are wanted");
+    let counts = format!("{} ready, {wanted} wanted", counted(ready, "pod"));
     Some(match &plan.hold {
         Some(Hold::Dependency(cause) | Hold::Starting(cause)) => (Reason::WAITING, cause.clone()),
         Some(Hold::Budget(refused)) => (refused.refusal.into(), refused.message.clone()),
         None if plan.is_updated() && is_scaled => return None,
-        None if plan.is_observed() && live["phase"] == "Paused" => {
-            let (name, namespace) = (app.owner.base_name(), app.owner.namespace());
-            let command = format!("kubectl argo rollouts promote {name} -n {namespace}");
-            (
-                Reason::ROLLOUT_PAUSED,
-                format!(
-                    "Argo Rollouts paused with {}; continue with `{command}`",
-                    message(live)
-                ),
-            )
-        }
+        None if awaited.is_some() => return awaited,
         None if status.stable.is_none() => (Reason::FORMING, counts),
         None if plan.is_updated() => (Reason::SCALING, counts),
         None => (
@@ -149,15 +152,21 @@ fn pending(plan: &Plan<'_>, status: &Status) -> Option<ReasonMessage> {
 }
 
 /// How long the work that [`pending`] reports may go without progress.
-pub(super) fn wait_limit(plan: &Plan<'_>) -> WaitLimit {
-    let live = &plan.live["status"];
-    let is_analysed = live["canary"]["currentStepAnalysisRunStatus"]["status"] == "Running";
+pub(super) fn wait_limit(
+    plan: &Plan<'_>,
+    progress: Option<&Progress>,
+    now: Timestamp,
+) -> WaitLimit {
+    let is_awaited = progress
+        .is_some_and(|it| matches!(it.phase, RolloutPhase::Paused | RolloutPhase::Analysing));
+    let is_starting = active_pods(plan.observed)
+        .any(|(_, pod)| startup::is_allowed_to_start(pod, &plan.app.spec, now));
     match &plan.hold {
         _ if plan.app.spec.paused => WaitLimit::Intended,
         Some(Hold::Budget(it)) if it.refusal == Refusal::BudgetBurns => WaitLimit::Intended,
         // The used resource may be pulling images or creating volumes.
         Some(Hold::Starting(_)) => WaitLimit::Long,
-        None if live["phase"] == "Paused" || is_analysed => WaitLimit::Intended,
+        None if is_awaited || is_starting => WaitLimit::Intended,
         _ => WaitLimit::Short,
     }
 }
@@ -168,7 +177,7 @@ fn updated(plan: &Plan<'_>) -> i32 {
 }
 
 /// The cause for the `Degraded` condition.
-fn problem(plan: &Plan<'_>, now: Timestamp) -> Option<ReasonMessage> {
+fn problem(plan: &Plan<'_>, status: &Status, now: Timestamp) -> Option<ReasonMessage> {
     if let Some(Hold::Dependency(cause)) = &plan.hold {
         let created = plan.app.metadata.creation_timestamp.as_ref();
         let is_due =
@@ -180,9 +189,14 @@ fn problem(plan: &Plan<'_>, now: Timestamp) -> Option<ReasonMessage> {
     } else {
         &Value::Null
     };
-    if live["status"]["abort"] == true {
-        return Some((Reason::ROLLED_BACK, message(&live["status"])));
+    let rollout = status.rollout.as_ref();
+    let progress = rollout.and_then(|it| it.progress.as_ref());
+    let in_phase = |phase| progress.filter(|it| it.phase == phase);
+    if let Some(progress) = in_phase(RolloutPhase::RolledBack) {
+        return Some(rolled_back(plan, &progress.message, status));
     }
+    let unproven =
+        in_phase(RolloutPhase::Paused).filter(|_| argo_rollout::serves_unproven_revision(plan));
     let reported =
         |reason, type_, status| Some((reason, message(find_condition(live, type_, status)?)));
     let mut unready = active_pods(plan.observed).filter(|(_, pod)| !is_ready(pod));
@@ -192,11 +206,31 @@ fn problem(plan: &Plan<'_>, now: Timestamp) -> Option<ReasonMessage> {
         .or_else(|| reported(Reason::UPGRADE_STOPPED, "InvalidSpec", "True"))
         .or_else(|| reported(Reason::UPGRADE_STOPPED, "Progressing", "False"))
         .or_else(|| unready_pod(plan, now))
+        .or_else(|| Some((Reason::ROLLOUT_PAUSED, unproven?.message.clone())))
+        .or_else(|| refused_route(plan, now))
         .or_else(|| {
             plan.app
                 .autoscaling()
                 .and(autoscaler_problem(plan.observed, now))
         })
+}
+
+fn rolled_back(plan: &Plan<'_>, why: &str, status: &Status) -> ReasonMessage {
+    let app = plan.app;
+    let revision = history::describe_revision(Some(&json!(app.spec)), &target(plan), status);
+    let resource = app.owner.qualified_name();
+    let remedy = if argo_rollout::is_switch_blocked(plan) {
+        format!(
+            "The Service still selects the new pods, because Argo Rollouts switches it only while they are all ready: run `quorate rollout undo {resource}`"
+        )
+    } else {
+        format!(
+            "The spec still requests it: change the spec, or retry with `quorate rollout retry {resource}`"
+        )
+    };
+    let text = format!("{revision} was rolled back: {why}. {remedy}");
+    let text = advice::for_host(&text, app.env.platform, app.owner.namespace());
+    (Reason::ROLLED_BACK, text)
 }
 
 fn pod_problem(
@@ -219,28 +253,43 @@ fn pod_problem(
     ))
 }
 
-/// A pod that has passed its startup probe, and is unready after it has served or run for a minute.
 fn unready_pod(plan: &Plan<'_>, now: Timestamp) -> Option<ReasonMessage> {
     let (name, _) = active_pods(plan.observed)
-        .filter(|(_, pod)| !is_ready(pod))
-        .find(|(_, pod)| {
-            let mut containers = pod
-                .status
-                .iter()
-                .flat_map(|it| it.container_statuses.iter().flatten());
-            let container = containers.find(|it| it.name == APP && it.started != Some(false));
-            let since =
-                container.and_then(|it| it.state.as_ref()?.running.as_ref()?.started_at.as_ref());
-            let member = Member {
-                pod: Some(*pod),
-                ..Member::default()
-            };
-            since.is_some_and(|it| member.has_served() || now.duration_since(it.0).as_secs() >= 60)
-        })?;
+        .find(|(_, pod)| !is_ready(pod) && startup::is_overdue(pod, &plan.app.spec, now))?;
     let text = format!(
         "{name} runs but fails its readiness probe; check that it listens on $HOST and $PORT"
     );
     Some((Reason::POD_NOT_READY, text))
+}
+
+/// A gateway that has not accepted the HTTPRoute, or cannot resolve its backend.
+fn refused_route(plan: &Plan<'_>, now: Timestamp) -> Option<ReasonMessage> {
+    plan.app.spec.http_route.as_ref()?;
+    let mut objects = plan.observed.objects.iter();
+    let route = json!(objects.find(|it| it.kind() == "HTTPRoute")?);
+    let is_refusal = |condition: &&Value| {
+        let observed = &condition["observedGeneration"];
+        let since = condition["lastTransitionTime"].as_str();
+        let since = since.and_then(|it| it.parse().ok());
+        matches!(condition["type"].as_str(), Some("Accepted" | "ResolvedRefs"))
+            && condition["status"] == "False"
+            // The entry of a parent that was removed from the spec may stay.
+            && (observed.is_null() || *observed == route["metadata"]["generation"])
+            && since.is_none_or(|it| now.duration_since(it).as_secs() >= DEPENDENCY_GRACE_SECONDS)
+    };
+    let parents = route["status"]["parents"].as_array()?;
+    parents.iter().find_map(|parent| {
+        let refusal = parent["conditions"].as_array()?.iter().find(is_refusal)?;
+        let text = format!(
+            "{} {} refuses the HTTPRoute {} with {}: {}. Check spec.httpRoute and the gateway's listeners",
+            parent["parentRef"]["kind"].as_str().unwrap_or("Gateway"),
+            parent["parentRef"]["name"].as_str()?,
+            plan.app.owner.base_name(),
+            refusal["reason"].as_str()?,
+            message(refusal),
+        );
+        Some((Reason::ROUTE_REFUSED, text))
+    })
 }
 
 fn autoscaler_problem(observed: &Observed, now: Timestamp) -> Option<ReasonMessage> {
@@ -265,13 +314,28 @@ fn message(value: &Value) -> String {
     value["message"].as_str().unwrap_or("no message").into()
 }
 
-fn record_revision(plan: &Plan<'_>, is_ready: bool, status: &mut Status) {
-    let spec = &plan.app.spec;
-    let image = spec.image.as_ref().filter(|_| !plan.app.is_local());
-    let target = Release {
-        image: image.unwrap_or_else(|| &spec.command[0]).clone(),
+fn image<'a>(plan: &Plan<'a>) -> Option<&'a String> {
+    let app = plan.app;
+    app.spec.image.as_ref().filter(|_| !app.is_local())
+}
+
+fn target(plan: &Plan<'_>) -> Release {
+    Release {
+        image: image(plan)
+            .unwrap_or_else(|| &plan.app.spec.command[0])
+            .clone(),
         version: None,
-    };
+    }
+}
+
+fn record_revision(
+    plan: &Plan<'_>,
+    is_ready: bool,
+    progress: Option<Progress>,
+    status: &mut Status,
+) {
+    let image = image(plan);
+    let target = target(plan);
     status.rollout = None;
     if is_ready {
         let tag = image.and_then(|it| it.split('@').next()?.rsplit('/').next()?.split_once(':'));
@@ -283,11 +347,11 @@ fn record_revision(plan: &Plan<'_>, is_ready: bool, status: &mut Status) {
                 vec![plan.revision.clone()],
             );
         }
-    } else if status.stable.is_some() && !plan.is_updated() {
+    } else if progress.is_some() || status.stable.is_some() && !plan.is_updated() {
         status.rollout = Some(Rollout {
             target,
             updated: updated(plan),
-            progress: None,
+            progress,
         });
     }
 }

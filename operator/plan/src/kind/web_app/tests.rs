@@ -1,5 +1,8 @@
 //! Decisions for a WebApp, against objects that are stored as the operator applies them.
 
+mod health;
+mod rollouts;
+
 use jiff::Timestamp;
 use k8s_openapi::ByteString;
 use quorate_api::cases::Case;
@@ -19,6 +22,10 @@ fn env() -> Env {
         operator_namespace: None,
         platform: Platform::Kubernetes,
     }
+}
+
+fn time(second: i64) -> Value {
+    json!(Timestamp::from_second(second).unwrap().to_string())
 }
 
 fn resource(name: &str, spec: Value) -> Value {
@@ -125,6 +132,39 @@ impl Scenario {
     fn expect(&mut self, text: &str) {
         let ready = self.settle();
         assert!(ready.contains(text), "{ready}");
+    }
+
+    /// Decides at this second and stores the status, but applies nothing. Returns the actions.
+    fn decide_at(&mut self, second: i64) -> Vec<Action> {
+        let desired = WebApps.validate(&self.app, &self.env).unwrap();
+        let decision = desired.decide(&self.observed, Timestamp::from_second(second).unwrap());
+        self.app["status"] = decision.status.json();
+        decision.actions
+    }
+
+    /// The stored condition, as `STATUS REASON: MESSAGE`.
+    fn condition(&self, type_: &str) -> String {
+        let mut conditions = self.app["status"]["conditions"].as_array().unwrap().iter();
+        let found = conditions.find(|it| it["type"] == type_).unwrap();
+        let text = |field: &str| found[field].as_str().unwrap();
+        format!("{} {}: {}", text("status"), text("reason"), text("message"))
+    }
+
+    #[track_caller]
+    fn assert_condition(&self, type_: &str, start: &str) {
+        let found = self.condition(type_);
+        assert!(found.starts_with(start), "{found}");
+    }
+
+    /// Writes the status of the application's object of this kind, as its controller would.
+    fn set_status(&mut self, kind: &str, mut status: Value) {
+        let mut live = self.object(kind, "shop-web");
+        status["observedGeneration"] = json!(1);
+        live["status"] = status;
+        live["metadata"]["generation"] = json!(1);
+        live["metadata"]["resourceVersion"] = json!("7");
+        self.remove(kind, "shop-web");
+        self.observed.objects.push(Object::of(live).unwrap());
     }
 
     fn remove(&mut self, kind: &str, name: &str) {

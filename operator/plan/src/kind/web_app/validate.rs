@@ -258,10 +258,15 @@ impl ValidWebApp {
         }
     }
 
+    /// `monitoring.scrapeInterval`.
+    pub fn scrape_seconds(&self) -> Option<u32> {
+        let interval: jiff::SignedDuration = self.monitoring()?.scrape_interval.parse().ok()?;
+        interval.as_secs().try_into().ok()
+    }
+
     fn check_metrics(&self, errors: &mut ValidationErrors) {
-        if let Some((rollout, monitoring)) = self.spec.rollout.as_ref().zip(self.monitoring())
-            && let Ok(interval) = monitoring.scrape_interval.parse::<jiff::SignedDuration>()
-            && i64::from(rollout.analyse_seconds) / 3 < interval.as_secs()
+        if let Some((rollout, interval)) = self.spec.rollout.as_ref().zip(self.scrape_seconds())
+            && i64::from(rollout.analyse_seconds) / 3 < i64::from(interval)
         {
             errors.add(
                 "spec.rollout.analyseSeconds",

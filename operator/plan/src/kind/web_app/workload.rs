@@ -5,12 +5,16 @@ use quorate_api::web_app::{CanaryStep, Rollout, Strategy};
 use serde_json::{Value, json};
 
 use super::validate::{APP, ValidWebApp, object};
-use super::{monitoring, surge};
+use super::{monitoring, startup, surge};
 use crate::common::inherited::annotate;
+use crate::slo::AnalysisSettings;
 use crate::{Argo, INSTANCE_ID, Object, Observed};
 
 /// Annotation of the workload: a digest of the spec fields that its template was built from.
 pub(super) const REVISION: &str = "quorate.dev/revision";
+
+/// The default of `progressDeadlineSeconds`. It covers scheduling and the image pull.
+const PROGRESS_DEADLINE_SECONDS: i64 = 600;
 
 const DEFAULT_STEPS: [CanaryStep; 1] = [CanaryStep {
     weight: 25,
@@ -68,11 +72,16 @@ pub(super) fn objects(
         else {
             unreachable!("a rollout without Argo Rollouts is refused");
         };
-        let analysis = monitoring::slo(app).analysis_template(
-            rollout.analyse_seconds.unsigned_abs(),
-            rollout.min_requests,
+        let analysis = monitoring::slo(app).analysis_template(&AnalysisSettings {
+            seconds: rollout.analyse_seconds.unsigned_abs(),
+            // The user's own scrape job is taken to be as slow as the analysis allows.
+            scrape_seconds: app
+                .scrape_seconds()
+                .unwrap_or(rollout.analyse_seconds.unsigned_abs() / 3),
+            min_requests: rollout.min_requests,
+            has_all_traffic: rollout.strategy == Strategy::BlueGreen,
             prometheus,
-        );
+        });
         // A controller with an instance ID sees only the Rollouts and templates with that label.
         let label = instance.clone().map(|id| (INSTANCE_ID.to_owned(), id));
         metadata.labels.get_or_insert_default().extend(label);
@@ -80,9 +89,11 @@ pub(super) fn objects(
         spec["strategy"] = strategy(rollout, &app.owner.base_name());
         // Pods that never become ready reach no analysis.
         spec["progressDeadlineAbort"] = json!(true);
+        spec["progressDeadlineSeconds"] = json!(progress_deadline_seconds(app));
         spec["rollbackWindow"] = json!({ "revisions": 1 });
     } else {
         spec["strategy"] = json!({ "type": "RollingUpdate", "rollingUpdate": surge() });
+        spec["progressDeadlineSeconds"] = json!(progress_deadline_seconds(app));
     }
     annotate(&mut metadata, [(REVISION.into(), revision.into())]);
     objects.push(object(kind(app), metadata, spec));
@@ -116,6 +127,16 @@ fn replicas(app: &ValidWebApp, live: &Value) -> Option<i64> {
             && entry["fieldsV1"]["f:spec"]["f:replicas"].is_object()
     });
     (is_ours || live["kind"] != kind(app)).then_some(current)
+}
+
+/// Argo Rollouts exempts a canary's analysis from the deadline, but not a blue-green one.
+fn progress_deadline_seconds(app: &ValidWebApp) -> i64 {
+    let blue_green = app
+        .rollout()
+        .filter(|it| it.strategy == Strategy::BlueGreen);
+    let analysis = blue_green.map_or(0, |it| i64::from(it.analyse_seconds));
+    // Each interval begins when the last measurement has ended, so a run takes a little longer.
+    PROGRESS_DEADLINE_SECONDS + startup::allowed_seconds(&app.spec) + analysis + analysis / 10
 }
 
 /// An old pod stops only after its replacement is ready.

@@ -74,6 +74,11 @@ fn the_result_of_a_run_decides_the_rollout() {
             "Paused",
             "only 12 requests",
         ),
+        (
+            of("Failed", "new-pods-scraped", "[1]"),
+            "RolledBack",
+            "but none with the new revision",
+        ),
         // An error is inconclusive.
         (of("Error", "answered", ""), "Paused", "no such host"),
     ] {

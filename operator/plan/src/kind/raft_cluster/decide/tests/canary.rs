@@ -164,6 +164,51 @@ fn a_failing_canary_is_rolled_back_early() {
 }
 
 #[test]
+fn a_rollback_names_the_changed_field_and_not_the_unchanged_image() {
+    let mut bad = upgraded(ANALYSED);
+    let status = &mut bad.resource["status"];
+    let internal = &mut status["internal"];
+    let applied = internal["appliedSpec"].as_str().unwrap();
+    let mut stable: Value = serde_json::from_str(applied).unwrap();
+    stable["limits"]["requestTimeoutMs"] = json!(1234);
+    internal["stableSpec"] = json!(stable.to_string());
+    status["stable"]["image"] = json!("member:1");
+    bad.advance_to("Analysing");
+    bad.command("abort");
+    bad.advance_to("RolledBack");
+    let message = bad.message("Degraded");
+    let cause = "the revision that changes spec.limits.requestTimeoutMs was rolled back: the user";
+    assert!(message.starts_with(cause), "{message}");
+}
+
+#[test]
+fn a_canary_without_metrics_is_rolled_back_only_if_the_others_have_them() {
+    for (has_baseline, unreadable, phase) in [
+        (false, 2..3, "RolledBack"),
+        (true, 2..3, "RolledBack"),
+        (false, 0..3, "Paused"),
+        (true, 0..3, "Paused"),
+    ] {
+        let mut silent = upgraded(ANALYSED);
+        silent.advance_to("Analysing");
+        silent.set_request_counts([(5000, 0); 3]);
+        if has_baseline {
+            silent.write_status();
+        }
+        for ordinal in unreadable {
+            silent
+                .observed
+                .metrics
+                .remove(&format!("demo-rcl-{ordinal}"));
+        }
+        silent.advance_time(70);
+        assert_ne!(silent.phase(), "RolledBack");
+        silent.advance_time(60);
+        assert_eq!(silent.phase(), phase, "{has_baseline}");
+    }
+}
+
+#[test]
 fn a_failing_canary_without_a_stable_revision_pauses_and_offers_no_abort() {
     let mut bad = upgraded(ANALYSED);
     bad.resource["status"]["stable"] = json!(null);

@@ -629,6 +629,7 @@ impl Scenario {
             Action::OwnPod { name, .. } => format!("give {name} back"),
             Action::OrphanSet { name, .. } => format!("orphan the pods of {name}"),
             Action::DeleteObject { kind, name, .. } => format!("delete {kind} {name}"),
+            Action::PatchRolloutStatus { name, .. } => format!("patch {name}"),
             Action::DeleteClaim { name, .. } => format!("delete claim {name}"),
             Action::DeletePod { name, .. } => format!("delete pod {name}"),
             Action::AdminRequest { pod, request, .. } => format!("{} by {pod}", request.name),
