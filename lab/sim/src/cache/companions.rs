@@ -18,6 +18,8 @@ use crate::trace::fingerprint;
 const ABORTED_SCRIPT: &str = "redis.pcall(unpack(ARGV)) error('not enough memory', 0)";
 /// With more blocked clients, the oldest times out.
 const MAX_BLOCKED: usize = 4;
+/// The database to which companions are copied and moved. It has only the second of them.
+const SPARE_DATABASE: u8 = 3;
 
 pub struct Companions {
     data_type: &'static DataType,
@@ -112,7 +114,17 @@ impl Companions {
     }
 
     fn hash_replies(&self, data: &mut EngineHandle<'_>, requests: &[Request]) -> u64 {
+        self.hash_replies_in(self.database, data, requests)
+    }
+
+    fn hash_replies_in(
+        &self,
+        database: u8,
+        data: &mut EngineHandle<'_>,
+        requests: &[Request],
+    ) -> u64 {
         let mut session = self.session(1);
+        session.database = database;
         requests.iter().fold(0, |hash: u64, request| {
             let (_, reply) = execute(data, &mut session, request);
             // An error may name the key.
@@ -133,6 +145,11 @@ impl Companions {
     pub fn checksum(&self, data: &mut EngineHandle<'_>) -> u64 {
         let [a, b] = &self.reads;
         self.hash_replies(data, a).rotate_left(3) ^ self.hash_replies(data, b)
+    }
+
+    /// A hash of the value in the spare database, and its expiry.
+    pub fn spare_checksum(&self, data: &mut EngineHandle<'_>) -> u64 {
+        self.hash_replies_in(SPARE_DATABASE, data, &self.reads[1])
     }
 
     /// Like [`Self::checksum`] without consumer groups, which `WATCH` ignores in Redis too.
@@ -233,6 +250,56 @@ impl Companions {
             "atomicity: an aborted script's {} is not undone",
             write.args()[0].escape_ascii()
         );
+    }
+
+    /// Runs `COPY` or `MOVE` to or from the spare database, and checks both keys.
+    pub fn copy_between_databases(
+        &mut self,
+        data: &mut EngineHandle<'_>,
+        rng: &mut Rng,
+        counters: &mut Counters,
+    ) {
+        let mut keys = [(self.database, rng.usize(..2)), (SPARE_DATABASE, 1)];
+        rng.shuffle(&mut keys);
+        let [(from, source), (to, target)] = keys;
+        let moves = source == target && rng.bool();
+        let replaces = !moves && rng.bool();
+        let (name, to) = (self.names[source].as_str(), to.to_string());
+        let mut words = if moves {
+            vec!["MOVE", name, to.as_str()]
+        } else {
+            vec!["COPY", name, self.names[target].as_str(), "DB", to.as_str()]
+        };
+        words.extend(replaces.then_some("REPLACE"));
+
+        // The hash of each key, if it exists.
+        let read = |data: &mut EngineHandle<'_>| {
+            keys.map(|(database, index)| {
+                let mut session = self.session(1);
+                session.database = database;
+                let exists = Request::of(["EXISTS", self.names[index].as_str()]);
+                let (_, reply) = execute(data, &mut session, &exists);
+                (reply == b":1\r\n")
+                    .then(|| self.hash_replies_in(database, data, &self.reads[index]))
+            })
+        };
+        let [value, old] = read(data);
+        let mut session = self.session(1);
+        session.database = from;
+        let (_, reply) = execute(data, &mut session, &Request::of(words.iter().copied()));
+        let is_copied = value.is_some() && (replaces || old.is_none());
+        let expected = if is_copied {
+            [value.filter(|_| !moves), value]
+        } else {
+            [value, old]
+        };
+        assert!(
+            read(data) == expected && (reply == b":1\r\n") == is_copied,
+            "databases: {words:?} in database {from} has the wrong effect, and gets {}",
+            reply.escape_ascii()
+        );
+        counters.add_if("keys copied to another database", is_copied);
+        self.serve_blocked(data, counters);
     }
 
     fn dump_and_restore(&self, data: &mut EngineHandle<'_>, counters: &mut Counters) {

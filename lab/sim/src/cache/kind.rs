@@ -72,6 +72,9 @@ impl Kind for Cache {
         "libraries imported",
         "libraries compared",
         "databases swapped",
+        "keys copied to another database",
+        "nodes that return after a scale-in",
+        "loaded keys of a former shard discarded",
         "evictions with a volatile policy",
         "large results stored",
         "results derived during a copy",
@@ -194,6 +197,9 @@ impl Kind for Cache {
         for client in 0..world.kind.clients.len() {
             world.after(ms(100), Event::Client { client });
         }
+        if world.kind.parameters.scales_back {
+            world.after(world.nemesis.start, Event::ScaleIn);
+        }
         for _ in 0..world.kind.parameters.scales {
             let delay = world.nemesis.start + world.rng.u64(..world.nemesis.duration);
             world.after(delay, Event::Scale);
@@ -264,6 +270,7 @@ impl Kind for Cache {
             Event::Flush { at } => world.flush_all(at),
             Event::Pipeline { at } => world.run_pipeline(at),
             Event::Scale => world.scale(),
+            Event::ScaleIn => world.scale_in(),
             Event::Reconcile => world.reconcile(),
             Event::Observed { map } => world.on_observed(&map),
             Event::SetLayout { at, layout } => {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use quorate_cache_core::cluster::ClusterMap;
 
 use super::state::{Event, World};
+use crate::harness::Phase;
 use crate::queue::ms;
 
 impl World {
@@ -15,8 +16,25 @@ impl World {
         let (min, max) = self.kind.parameters.replicas;
         let replicas = self.rng.u32(min..=max);
         let (min, max) = self.kind.parameters.shards(replicas);
+        let shards = self.rng.u32(min..=max);
+        self.set_layout(shards, replicas);
+    }
+
+    pub(super) fn scale_in(&mut self) {
+        let replicas = self.kind.parameters.replicas.0;
+        self.set_layout(self.kind.parameters.shards(replicas).0, replicas);
+    }
+
+    fn scale_out(&mut self) {
+        let (min, max) = self.kind.parameters.replicas;
+        let replicas = self.rng.u32(min..=max);
+        self.set_layout(self.kind.parameters.shards(replicas).1, replicas);
+    }
+
+    fn set_layout(&mut self, shards: u32, replicas: u32) {
         self.kind.layout.generation += 1;
-        (self.kind.layout.shards, self.kind.layout.replicas) = (self.rng.u32(min..=max), replicas);
+        self.kind.layout.shards = shards;
+        self.kind.layout.replicas = replicas;
         let (now, layout) = (self.now(), self.kind.layout);
         let numbers = [9, layout.generation, layout.nodes().into()];
         self.trace
@@ -61,11 +79,18 @@ impl World {
             return self.after_on(delay, at, Event::SetLayout { at, layout });
         }
         let needed = needed.max(map.needed_nodes() as usize);
-        for at in needed..self.wanted_nodes() {
+        let removed = needed..self.wanted_nodes();
+        for at in removed.clone() {
             self.check_removal(at);
             self.counters.add("nodes scaled in");
             self.nodes[at].is_wanted = false;
             self.kill(at);
+        }
+        if self.kind.parameters.scales_back && !removed.is_empty() && self.phase == Phase::Faults {
+            self.scale_out();
+            let returns = self.kind.layout.nodes() as usize > needed;
+            self.counters
+                .add_if("nodes that return after a scale-in", returns);
         }
     }
 

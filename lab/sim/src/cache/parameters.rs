@@ -103,6 +103,9 @@ pub struct Parameters {
     pub is_unsharded: bool,
     /// The number of layout changes.
     pub scales: u32,
+    /// The cluster also shrinks to its smallest layout, and grows again once nodes are removed.
+    /// They return with their volumes, often to another shard.
+    pub scales_back: bool,
     /// The maximum number of shards.
     pub max_shards: u32,
     /// The minimum and maximum replicas per shard.
@@ -224,7 +227,8 @@ impl Parameters {
         } else {
             rng.u32(1..4)
         };
-        let typical_duration = ms(if one_crash || dataset != Dataset::Mixed {
+        let scales_back = fsync.is_some() && scales > 0 && shards > 1 && rng.bool();
+        let typical_duration = ms(if one_crash || scales_back || dataset != Dataset::Mixed {
             1500
         } else {
             900
@@ -256,7 +260,8 @@ impl Parameters {
             segment_bytes: 256 * draw_size(rng, 64) as u64,
             save_odds: 4 * draw_size(rng, 64) as u32,
             layout,
-            scales,
+            scales: scales - u32::from(scales_back),
+            scales_back,
             // A layout with fewer replicas would need more shards for its voters.
             is_unsharded: max_shards == 1 && voters <= 1 + replicas.0,
             max_shards,

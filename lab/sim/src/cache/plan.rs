@@ -45,6 +45,7 @@ impl Target for Cache {
             memory: memory(spec)?,
             fsync: fsync(spec)?,
             scales: 0,
+            scales_back: false,
             latency: 0,
             transfer_rate: None,
             aborts_scripts: false,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_cache_core::Snapshot;
-use quorate_cache_core::aof::{Batch, Checkpoint, DamagedLog, LogFile};
+use quorate_cache_core::aof::{Batch, Checkpoint, DamagedLog, LogFile, Provenance};
 use quorate_cache_core::change::{Change, frames};
 use quorate_cache_core::cluster::control::Controller;
 use quorate_cache_core::cluster::member::{Barrier, Effect, Input, Node, Release};
@@ -27,6 +27,8 @@ pub struct Process {
     pub node: Node,
     pub store: Store,
     pub log: Option<OpenLog>,
+    /// The shard whose keys it has loaded, until it takes a role or discards them.
+    pub loaded_shard: Option<u32>,
     /// Until it is repaired: the damaged log, and when the damage was found.
     pub damaged_log: Option<(DamagedLog, Time)>,
     /// While it has a complete copy: the shard, and a hash of its function libraries.
@@ -128,6 +130,7 @@ impl World {
             store: Store::new(id.incarnation, &self.kind.parameters, host.clock.wall(0)),
             node: Node::new(id, endpoint, settings.clone(), clock),
             log: None,
+            loaded_shard: None,
             damaged_log: None,
             libraries: None,
             polled: BTreeMap::new(),
@@ -174,6 +177,9 @@ impl World {
                 ..
             }
         );
+        if let Input::Loaded(Provenance::Shard { shard, .. }) = input {
+            process.loaded_shard = Some(shard);
+        }
         process.node.step(input, clock, &mut data, &mut effects);
         if is_data && process.node.position() != position {
             process.imported_offset = process.node.offset();
@@ -191,6 +197,7 @@ impl World {
         }
         if !effects.iter().any(|it| matches!(it, Effect::Fatal(_))) {
             self.record_evictions(at);
+            self.check_loaded_keys(at);
             self.check_step(at, role, position);
             self.check_lease_end(at);
             if is_data || has_moved {

@@ -4,7 +4,7 @@ use quorate_cache_core::aof::{AppendFsync, Provenance};
 use quorate_cache_core::cluster::{Name, Position, Shard};
 
 use super::state::World;
-use super::store::keys_in;
+use super::store::{KEYS, keys_in};
 
 impl World {
     /// Checks a committed recovery. Returns whether it may lose durable writes.
@@ -50,6 +50,23 @@ impl World {
         };
         self.counters.add_if(counter, old.epoch > 0);
         loss.is_some()
+    }
+
+    /// Checks that a node takes none of the keys on its volume into another shard.
+    pub(super) fn check_loaded_keys(&mut self, at: usize) {
+        let process = self.nodes[at].process.as_mut().expect("the node runs");
+        let assigned = process.node.role().shard_number();
+        let is_decided = assigned.is_some() || !process.node.is_complete();
+        if let Some(loaded) = process.loaded_shard.take_if(|_| is_decided)
+            && assigned != Some(loaded)
+        {
+            assert!(
+                (0..KEYS).all(|key| !process.store.contains(key)),
+                "phantom: n-{at} keeps keys of shard {loaded} as {:?}",
+                process.node.role()
+            );
+            self.counters.add("loaded keys of a former shard discarded");
+        }
     }
 
     /// Stops excusing the nodes that are in sync again.

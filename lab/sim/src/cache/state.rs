@@ -108,6 +108,8 @@ pub enum Event {
     Pipeline { at: usize },
     /// The desired layout changes.
     Scale,
+    /// It becomes the smallest one.
+    ScaleIn,
     /// The operator reconciles.
     Reconcile,
     /// The operator receives a map.

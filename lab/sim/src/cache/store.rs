@@ -310,6 +310,9 @@ impl Store {
                 companions.abort_script(&mut data, &mut self.rng);
                 counters.add("scripts undone");
             }
+            if self.is_spread && self.rng.u8(..6) == 0 {
+                companions.copy_between_databases(&mut data, &mut self.rng, counters);
+            }
             companions.write(&mut data, &mut self.rng, counters);
         }
     }
@@ -385,6 +388,9 @@ impl Store {
             checksum ^= companions.checksum(&mut data)
                 ^ companions.query(&mut data, write)
                 ^ data.engine.count_in_slot(slot_of(number)) as u64;
+            if self.is_spread {
+                checksum ^= companions.spare_checksum(&mut data).rotate_left(17);
+            }
         }
         let expiry = if is_hash(number) {
             self.run(&["HPEXPIRETIME", name_of(number), "FIELDS", "1", "f"], now)?
