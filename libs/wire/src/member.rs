@@ -37,6 +37,9 @@ pub struct MemberStatus {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "canSetAside")]
     pub can_quarantine: bool,
+    /// For a damaged Raft member: whether the damage is in its log. Absent in release 0.6.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub is_log_damaged: Option<bool>,
     /// Whether it can serve: `/readyz` answers the same.
     pub ready: bool,
     /// True when any listener that should be protected is not (no certificates were given).

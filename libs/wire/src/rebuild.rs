@@ -35,8 +35,13 @@ impl FollowedMetadata {
     pub const KEY: &'static str = "followedMetadata";
 }
 
-/// Whether the reason of a damaged member names a place in its Raft log. All releases word it alike.
-#[must_use]
-pub fn is_log_damage(reason: &str) -> bool {
-    reason.contains(" is damaged at byte ")
+impl crate::MemberStatus {
+    /// Whether the member is damaged in its Raft log, which a rebuild can truncate.
+    #[must_use]
+    pub fn has_damaged_log(&self) -> bool {
+        // A member of 0.6.0 says so only in its reason.
+        let released =
+            || (self.reason.as_ref()).is_some_and(|it| it.contains(" is damaged at byte "));
+        self.state == crate::MemberState::Damaged && self.is_log_damaged.unwrap_or_else(released)
+    }
 }

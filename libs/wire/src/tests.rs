@@ -20,6 +20,7 @@ fn status() -> MemberStatus {
         ready: true,
         insecure: false,
         can_quarantine: false,
+        is_log_damaged: None,
         problems: vec![MemberProblem {
             code: DISK_FULL.into(),
             message: "words".into(),
@@ -220,4 +221,23 @@ fn a_change_with_an_unknown_field_is_rejected() {
         (anyone.to.clone(), serde_json::to_value(anyone).unwrap()),
         (None, json!({}))
     );
+}
+
+#[test]
+fn only_a_member_of_release_0_6_reports_a_damaged_log_in_its_reason() {
+    let released = "log 1.log is damaged at byte 7: checksum";
+    for (field, reason, expected) in [
+        (Some(true), "other words", true),
+        (Some(false), released, false),
+        (None, released, true),
+        (None, "the log is missing", false),
+    ] {
+        let damaged = MemberStatus {
+            state: MemberState::Damaged,
+            reason: Some(reason.into()),
+            is_log_damaged: field,
+            ..status()
+        };
+        assert_eq!(damaged.has_damaged_log(), expected, "{field:?} {reason}");
+    }
 }

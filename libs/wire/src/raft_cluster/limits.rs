@@ -103,8 +103,7 @@ pub const MAX_CONNECTIONS: Limit = Limit {
     unit: Unit::Count,
 };
 
-/// The settings that a member gets only if the spec has them, because older members refuse
-/// them.
+/// The settings that a member gets only if the spec has them.
 pub const OPTIONAL_LIMITS: [Limit; 5] = [
     HASH_CHECK_INTERVAL_MS,
     HISTORY_MAX_BYTES,

@@ -43,7 +43,7 @@ pub struct Rule {
     /// What happens to requests over the limit.
     #[serde(default)]
     pub mode: Mode,
-    /// Whether a cost above the remaining quota is counted. Omitted when false: older members refuse unknown keys.
+    /// Whether a cost above the remaining quota is counted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub overdraft: bool,
     /// The names of rules that do not hold where this one does.

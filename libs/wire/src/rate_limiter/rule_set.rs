@@ -12,7 +12,7 @@ pub struct RuleSet {
     pub version: u64,
     /// All of them.
     pub rules: Vec<Rule>,
-    /// Admission control. Omitted when empty: older members refuse unknown keys.
+    /// Admission control.
     #[serde(default, skip_serializing_if = "Backpressure::is_empty")]
     pub backpressure: Backpressure,
 }

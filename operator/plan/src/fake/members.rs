@@ -406,6 +406,7 @@ pub fn healthy_member() -> MemberStatus {
         state: MemberState::Running,
         reason: None,
         can_quarantine: false,
+        is_log_damaged: None,
         ready: true,
         insecure: true,
         problems: Vec::new(),

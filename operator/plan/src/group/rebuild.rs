@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use jiff::{SignedDuration, Timestamp};
 use kube::core::ObjectMeta;
 use quorate_api::{Rebuild, RebuildPhase};
-use quorate_wire::{MemberState, Suffrage, is_log_damage};
+use quorate_wire::{MemberState, MemberStatus, Suffrage};
 use sha2::{Digest, Sha256};
 
 use super::Group;
@@ -279,8 +279,5 @@ pub(super) fn is_running(member: &Member<'_>) -> bool {
 }
 
 pub(super) fn has_damaged_log(member: &Member<'_>) -> bool {
-    let reason = member.status.and_then(|status| status.reason.as_deref());
-    member.state() == Some(MemberState::Damaged)
-        && member.claim.is_some()
-        && reason.is_some_and(is_log_damage)
+    member.claim.is_some() && member.status.is_some_and(MemberStatus::has_damaged_log)
 }

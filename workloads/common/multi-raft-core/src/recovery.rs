@@ -85,34 +85,35 @@ pub fn recover_with_progress(
     progress: &mut dyn FnMut(RecoveryProgress),
 ) -> Result<Recovered, RecoverError> {
     config.raft(identity.id, 0).validate()?;
-    let damaged = |why: String| {
+    let damaged = |why: String, is_in_log| {
         Ok(Recovered {
-            groups: Groups::damaged(config.clone(), identity.id, why),
+            groups: Groups::damaged(config.clone(), identity.id, why, is_in_log),
             log: None,
             torn: None,
         })
     };
     if let Some(why) = &identity.damage {
-        return damaged(why.clone());
+        return damaged(why.clone(), false);
     }
+    let advise = |why: String| format!("{why}; remove this member and add a new one");
     match read(&config, identity, disk, store, now, progress) {
         Ok(recovered) => Ok(recovered),
-        Err(RecoveryFailure::Damage(why)) => {
-            damaged(format!("{why}; remove this member and add a new one"))
-        }
+        Err(RecoveryFailure::Damage(why)) => damaged(advise(why), false),
+        Err(RecoveryFailure::LogDamage(why)) => damaged(advise(why), true),
         Err(RecoveryFailure::Error(error)) => Err(error),
     }
 }
 
 enum RecoveryFailure {
     Damage(String),
+    LogDamage(String),
     Error(RecoverError),
 }
 
 impl From<LogError> for RecoveryFailure {
     fn from(error: LogError) -> Self {
         match error {
-            LogError::Corrupt { .. } => Self::Damage(error.to_string()),
+            LogError::Corrupt { .. } => Self::LogDamage(error.to_string()),
             error => Self::Error(RecoverError::Log(error)),
         }
     }

@@ -29,6 +29,8 @@ pub struct GroupsStatus {
     pub reason: Option<String>,
     /// Whether damaged data can be quarantined to make room for a new identity on the same disk.
     pub can_quarantine: bool,
+    /// Whether its damage is in the log. `None` unless it is damaged.
+    pub is_log_damaged: Option<bool>,
     /// The member's degradation, if any.
     pub degradation: Option<Degradation>,
     /// Whether this member, or too many for a quorum, are below the free-space reserve.
@@ -72,6 +74,7 @@ impl GroupsStatus {
             state: groups.state(),
             reason: groups.reason(),
             can_quarantine: groups.can_quarantine(),
+            is_log_damaged: groups.is_log_damaged(),
             degradation: groups.degradation(),
             lacks_space: groups.listed_ids().any(|group| groups.lacks_space(group)),
             left_behind: groups.is_left_behind(),

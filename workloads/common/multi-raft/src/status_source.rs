@@ -33,6 +33,7 @@ impl StatusSource for GroupStatusSource {
         status.state = groups.state;
         status.reason.clone_from(&groups.reason);
         status.can_quarantine = groups.can_quarantine;
+        status.is_log_damaged = groups.is_log_damaged;
         status.problems.splice(..0, problem(&groups));
         status.restart_blockers.clone_from(&groups.restart_blockers);
         status.recovery.clone_from(&groups.recovery);
@@ -118,6 +119,7 @@ mod tests {
             state,
             reason: None,
             can_quarantine: false,
+            is_log_damaged: None,
             degradation: None,
             lacks_space: false,
             left_behind: false,

@@ -36,6 +36,7 @@ impl MemberInfo {
             state: MemberState::Running,
             reason: None,
             can_quarantine: false,
+            is_log_damaged: None,
             ready,
             insecure: (self.tls.as_ref()).is_none_or(|tls| tls.mode != TlsMode::Require),
             problems: self.tls.iter().filter_map(|tls| tls.problem()).collect(),

@@ -53,6 +53,8 @@ pub struct Groups {
     bootstraps: Bootstraps,
     /// Why this member's data cannot be trusted.
     damage: Option<String>,
+    /// Whether that damage is in the log. Only recovery reads the log, so only it finds that.
+    is_log_damaged: bool,
     quarantine: QuarantineState,
     absent: BTreeMap<GroupId, AbsentReplica>,
     /// The groups that this member leads.
@@ -84,6 +86,7 @@ impl Groups {
             index,
             bootstraps: Bootstraps::default(),
             damage: None,
+            is_log_damaged: false,
             quarantine: QuarantineState::default(),
             absent: absent
                 .iter()
@@ -102,9 +105,10 @@ impl Groups {
     }
 
     /// A damaged member, which only serves its status.
-    pub(crate) fn damaged(config: Config, id: MemberId, why: String) -> Self {
+    pub(crate) fn damaged(config: Config, id: MemberId, why: String, is_in_log: bool) -> Self {
         let mut groups = Self::new(config, id, BTreeMap::new(), LogIndex::default());
         groups.damage = Some(why);
+        groups.is_log_damaged = is_in_log;
         groups
     }
 

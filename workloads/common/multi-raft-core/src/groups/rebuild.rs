@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use quorate_raft::{CorrelationId, MemberId, Now};
-use quorate_wire::is_log_damage;
 
 use super::Groups;
 use crate::io::Effect;
@@ -53,7 +52,7 @@ impl Groups {
     ) {
         let why = if member_id != self.shared.id {
             format!("this disk does not hold the member ID {member_id}")
-        } else if !self.damage.as_deref().is_some_and(is_log_damage) {
+        } else if !self.is_log_damaged {
             "the log is not damaged".to_owned()
         } else {
             let task = Task::RequestCut(correlation_id);

@@ -26,6 +26,11 @@ impl Groups {
         }
     }
 
+    /// Whether its log failed verification. `None` unless the member is damaged.
+    pub fn is_log_damaged(&self) -> Option<bool> {
+        self.damage.is_some().then_some(self.is_log_damaged)
+    }
+
     /// Why the member is not running, and the next step.
     pub fn reason(&self) -> Option<String> {
         match self.state() {
