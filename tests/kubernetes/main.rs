@@ -23,6 +23,7 @@ mod command_table;
 mod commands;
 mod commit_log;
 mod commit_log_listener;
+mod console;
 #[path = "../contract/mod.rs"]
 mod contract;
 mod contract_table;
@@ -53,6 +54,7 @@ mod monitoring;
 mod network;
 mod network_policy;
 mod node_faults;
+mod paging;
 mod platform;
 mod pods;
 mod policies;

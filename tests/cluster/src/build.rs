@@ -68,7 +68,7 @@ const MODULES: [Module; 5] = [
 ];
 
 /// Only the soak needs these, so [`binary`] builds them and [`Binaries`] does not.
-const SOAK_MODULES: [Module; 7] = [
+const SOAK_MODULES: [Module; 9] = [
     Module {
         name: "chaos-mesh",
         conda: &[],
@@ -122,6 +122,19 @@ const SOAK_MODULES: [Module; 7] = [
         name: "argo-cd",
         conda: &[],
         binaries: &[("argocd", ".")],
+    },
+    Module {
+        name: "prometheus",
+        conda: &[],
+        binaries: &[(
+            "prometheus",
+            "github.com/prometheus/prometheus/cmd/prometheus",
+        )],
+    },
+    Module {
+        name: "alertmanager",
+        conda: &[],
+        binaries: &[("alertmanager", ".")],
     },
 ];
 
@@ -270,6 +283,7 @@ impl Module {
             }
         }
         hash.update(self.compile_flags());
+        hash.update(self.build_tags());
         hash.update(link_flags());
         hash.update(tool::run("go", &["version"]).context("please install Go 1.27")?);
         Ok(self.cache_folder(cluster_paths, hash))
@@ -289,6 +303,14 @@ impl Module {
         match self.name {
             "etcd" | "etcd-benchmark" | "kubernetes" => "-gcflags=all=-dwarf=false",
             _ => "-gcflags=all=-dwarf=false -N -l",
+        }
+    }
+
+    /// Prometheus' other service discoveries would bring in the SDK of every cloud.
+    fn build_tags(&self) -> &'static str {
+        match self.name {
+            "prometheus" => "remove_all_sd,enable_kubernetes_sd",
+            _ => "",
         }
     }
 
@@ -313,6 +335,7 @@ impl Module {
                 "-buildvcs=false",
             ])
             .arg(self.compile_flags())
+            .arg(format!("-tags={}", self.build_tags()))
             .args(["-ldflags", &link_flags(), "-o"])
             .arg(&new)
             .arg(package)

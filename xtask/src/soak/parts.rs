@@ -193,7 +193,9 @@ pub const PARTS: &[Part] = &[
         step("operator", 12, Kubernetes("--ignored clusters_namespaces:: clusters_operator:: \
             clusters_pods:: the_stateful_set_model_matches")),
         step("waits", 9, Kubernetes("--ignored clusters_waits::")),
+        step("paging", 15, Kubernetes("--ignored paging::")),
         step("cli", 6, Kubernetes("--ignored port_forwards:: diagnostics::")),
+        step("console", 3, Kubernetes("--ignored console::")),
         step("guides", 4, Kubernetes("--ignored guides::")),
         step("ipv6", 5, Kubernetes("--ignored serve_on_an_ipv6_only_cluster")),
         step("network", 38, Kubernetes("--ignored network::")),
