@@ -57,7 +57,7 @@ pub(crate) use quorate_multi_raft_core::metadata::GROUP;
 
 pub(crate) use aim::{ELECTION, MEMBERSHIP_CHANGE, SNAPSHOT_TRANSFER};
 pub(crate) use clock::START_OF_RUN;
-pub(crate) use group::config::GroupConfig;
+pub(crate) use group::config::{GroupConfig, SnapshotDamage};
 pub(crate) use group::controller::MetadataKind;
 pub(crate) use group::event::GroupEvent;
 pub(crate) use group::machine::Applied;
@@ -66,7 +66,9 @@ pub(crate) use injector::ActiveFault;
 pub(crate) use network::FaultRates;
 pub(crate) use script::{Action, Call, ListStep, Response};
 pub(crate) use shape::DataShape;
-pub(crate) use swarm::{FaultMix, draw_raft_limits, draw_run_length, draw_size};
+pub(crate) use swarm::{
+    FaultMix, draw_apply_limit, draw_raft_limits, draw_run_length, draw_size, side_rng,
+};
 pub(crate) use work::metered;
 pub(crate) use work_bounds::MAX_COPIES;
 pub(crate) use world::{Config, Kind, Nemesis, Phase, World};

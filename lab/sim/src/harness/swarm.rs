@@ -11,6 +11,17 @@ pub fn draw_size(rng: &mut Rng, max: usize) -> usize {
     rng.usize(low..=max.min(low + (low - 1)))
 }
 
+/// A generator for the situations that few seeds have. It leaves `rng` as it is, so a new situation
+/// changes only the seeds that draw it, and most recorded seeds of planted bugs stay valid.
+pub fn side_rng(rng: &Rng) -> Rng {
+    Rng::with_seed(!rng.get_seed())
+}
+
+/// Draws `GroupConfig::max_apply_bytes`, for one seed in four.
+pub fn draw_apply_limit(rng: &mut Rng) -> Option<usize> {
+    (rng.u8(..4) == 0).then(|| draw_size(rng, 1024))
+}
+
 /// Draws how long faults last: about `typical`, and five times as long for one seed in twenty.
 pub fn draw_run_length(rng: &mut Rng, typical: Time) -> Time {
     let scale = if rng.u8(..20) == 0 { 5 } else { 1 };

@@ -31,7 +31,7 @@ impl Archive {
         &mut self,
         key: &str,
         json: Option<&[u8]>,
-        jobs: &Jobs,
+        jobs: &mut Jobs,
         counters: &mut Counters,
     ) -> Option<u64> {
         let id = key.strip_prefix("archive/job/")?;
@@ -40,13 +40,21 @@ impl Archive {
             return self.jobs.remove(&id).map(|_| id);
         };
         let mut record: Value = serde_json::from_slice(json).expect("the record is JSON");
-        let job: Job = serde_json::from_value(record["job"].take()).expect("the job decodes");
+        let mut job: Job = serde_json::from_value(record["job"].take()).expect("the job decodes");
+        // A record is written again when its log is deleted, which `retention` checks.
+        if let Some(known) = jobs.get_mut(&id).filter(|_| job.log.is_empty()) {
+            known.log.start = job.log.start;
+            if self.contains(id) {
+                // The partition, and not the record, names the tenant.
+                job.tenant.clone_from(&known.tenant);
+            }
+        }
         assert!(
             job.state.is_finished() && jobs.get(&id).is_some_and(|it| **it == job),
             "archive: job {id} is unfinished, or differs from its last row"
         );
-        self.jobs.insert(id, number(&record, "partition"));
-        counters.add("jobs archived");
+        let earlier = self.jobs.insert(id, number(&record, "partition"));
+        counters.add_if("jobs archived", earlier.is_none());
         None
     }
 

@@ -10,6 +10,7 @@ use serde_json::{Value, from_value, json};
 
 use super::committed::submission_id;
 use super::oracle::CRON;
+use super::pods::POD_TENANT;
 use super::state::{Event, GANG_TENANT, Load, ReplyTo, SINGLE_TENANT, Submission, World};
 use crate::harness::Phase;
 use crate::queue::ms;
@@ -91,6 +92,8 @@ impl World {
             if has_room {
                 self.submit_plain("b", 1, 1);
             }
+        } else if has_room && self.kind.kubernetes.is_some() && self.rng.bool() {
+            self.submit_image_job();
         } else if has_room && self.rng.u8(..3) > 0 {
             self.submit_random();
         } else if self.rng.u8(..12) == 0 {
@@ -173,6 +176,19 @@ impl World {
         let spec = json!({ "command": [key], "queue": "x", "replicas": replicas, "resources": { "cpu": cpu } });
         let spec = from_value(spec).expect("the spec is valid");
         self.add_submission(tenant, Request::SubmitJob(spec, Some(key)));
+    }
+
+    fn submit_image_job(&mut self) {
+        let index = self.kind.submissions.len();
+        let mut job = random_job(index, "first", &mut self.rng);
+        job["image"] = json!("image");
+        job["queue"] = json!("x");
+        job["resources"]["gpu"] = json!(0);
+        let spec = from_value(job).expect("the spec is valid");
+        self.add_submission(
+            POD_TENANT,
+            Request::SubmitJob(spec, Some(index.to_string())),
+        );
     }
 
     fn submit_random(&mut self) {

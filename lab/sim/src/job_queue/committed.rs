@@ -22,6 +22,11 @@ pub(super) struct JobChange<'a> {
 }
 
 impl JobChange<'_> {
+    /// Whether the attempt's number is free again, as after the refusal of a Pod.
+    pub fn is_withdrawal(&self) -> bool {
+        self.new.attempt + 1 == self.old.attempt
+    }
+
     pub fn is_rerun(&self) -> bool {
         self.reruns.contains(&submission_id(self.new))
     }

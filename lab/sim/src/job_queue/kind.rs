@@ -14,6 +14,7 @@ use quorate_multi_raft_core::{Request, read_state};
 use serde_json::{Value, json};
 
 use super::oracle::{CRON, LeaderClock, Oracle};
+use super::pods::{Kubernetes, POD_TENANT};
 use super::spec_changes::attempts;
 use super::state::{
     Event, Files, GANG_TENANT, JobQueue, Load, Message, PARTIAL_BATCH, Process, ReplyTo,
@@ -22,7 +23,7 @@ use super::state::{
 use crate::harness::{
     Config, DataShape, ELECTION, FaultMix, FaultRates, GROUP, GroupConfig, GroupEvent, Guarantee,
     Kind, MetadataKind, Nemesis, Phase, SNAPSHOT_TRANSFER, draw_raft_limits, draw_run_length,
-    draw_size,
+    draw_size, side_rng,
 };
 use crate::queue::{Time, ms};
 use crate::seeds::{Bug, bugs_of};
@@ -63,6 +64,19 @@ fn random_policy(workers: usize, load: Load, rng: &mut Rng) -> Value {
     // Shorter than the spec allows, so that faults often outlast it.
     "leaseSeconds": 2,
     })
+}
+
+/// Lowers the limits on stored logs and records in some seeds. A line of a log has about 50 bytes.
+fn draw_retention(policy: &mut Value, oracle: &mut Oracle, rng: &mut Rng) {
+    if rng.u8(..4) == 0 {
+        policy["maxRecords"] = json!(draw_size(rng, 8));
+    }
+    if rng.u8(..4) == 0 {
+        policy["maxLogBytes"] = json!(32 * draw_size(rng, 16));
+    }
+    if rng.u8(..4) == 0 {
+        oracle.retention.max_job_log_bytes = 32 * draw_size(rng, 4) as u64;
+    }
 }
 
 impl Kind for JobQueue {
@@ -112,6 +126,14 @@ impl Kind for JobQueue {
         "files repaired",
         "removals refused for files",
         "schedulers removed with their files",
+        "records deleted beyond their limit",
+        "logs cut to their end",
+        "logs of running jobs deleted",
+        "logs of recent jobs deleted",
+        "logs of archived jobs deleted",
+        "Pods bound",
+        "Pods refused",
+        "placements of Pods withdrawn",
     ];
     const OPERATIONS: &[&str] = &[
         ELECTION,
@@ -168,7 +190,14 @@ impl Kind for JobQueue {
             Load::BlockedGang(_) => 2,
             _ => rng.usize(2..=4),
         };
-        let policy = random_policy(workers, load, rng);
+        let mut policy = random_policy(workers, load, rng);
+        let (side, mut oracle) = (&mut side_rng(rng), Oracle::default());
+        draw_retention(&mut policy, &mut oracle, side);
+        let has_pods = load == Load::Mixed && side.u8(..4) == 0;
+        if has_pods && let Some(tenants) = policy["tenants"].as_array_mut() {
+            let queues = json!([{ "name": "x" }]);
+            tenants.push(json!({ "name": POD_TENANT, "namespace": "jobs", "queues": queues }));
+        }
         // A guaranteed job is late only after seconds, and only behind a backlog.
         let (duration, max_backlog) = match load {
             Load::Mixed => (draw_run_length(rng, ms(3000)), draw_size(rng, 12)),
@@ -257,6 +286,7 @@ impl Kind for JobQueue {
                 loaded_policies: BTreeMap::new(),
                 cron: None,
                 files: has_files.then(|| Files::new(schedulers)),
+                kubernetes: has_pods.then(Kubernetes::default),
                 // The checks of guaranteed quotas assume that a batch commits quickly.
                 transfer_rate: (load == Load::Mixed && rng.u8(..3) == 0)
                     .then(|| (32 << 10) * draw_size(rng, 16) as u64),
@@ -264,7 +294,7 @@ impl Kind for JobQueue {
                 removal: None,
                 policy,
                 submissions: Vec::new(),
-                oracle: Oracle::default(),
+                oracle,
                 load,
                 max_backlog,
                 max_part_bytes,
@@ -321,6 +351,7 @@ impl Kind for JobQueue {
         if world.kind.files.is_some() {
             world.after_on(ms(100), at, Event::Sweep(at));
         }
+        world.start_backend(at);
         let (node, now) = (&world.nodes[at], world.clock(at));
         let wall_clock = node.clock.wall(world.now()).as_millis() as u64;
         let policy = world.kind.latest_policy.clone();
@@ -395,6 +426,9 @@ impl Kind for JobQueue {
             Event::FailStart(at, id) => world.fail_start(at, id),
             Event::Repair(at) => world.repair_worker(at),
             Event::Sweep(at) => world.sweep(at),
+            Event::SyncPods(at) => world.sync_pods(at),
+            Event::ReconcilePod(at, assignment) => world.reconcile_pod(at, *assignment),
+            Event::PodExit(uid, code) => world.exit_pod(uid, code),
             Event::FileReply(at, step, reply) => world.on_file_reply(at, step, *reply),
             Event::LoadPolicy(at) => world.load_policy(at),
             Event::Loaded(at, epoch, state) => world.finish_load(at, epoch, state),
@@ -417,8 +451,10 @@ impl Kind for JobQueue {
         if let Some(step) = world.kind.removal {
             return world.step_removal(step);
         }
-        let unfinished = world.kind.oracle.unfinished();
+        let oracle = &world.kind.oracle;
+        let unfinished = oracle.unfinished();
         unfinished
+            .or_else(|| oracle.retention.excess(&oracle.jobs, &world.kind.policy))
             .or_else(|| world.unfinished_cron())
             .or_else(|| {
                 world
@@ -463,6 +499,7 @@ impl Kind for JobQueue {
 
     fn check_promises(world: &mut World) {
         world.check_granted_leases();
+        world.check_running_pods();
         if let Some(files) = &mut world.kind.files {
             files.check_copies();
         }
@@ -600,12 +637,16 @@ impl MetadataKind for JobQueue {
                 world.forward_file_reply((to, generation), step, result)
             }
             Output::Reply(ReplyTo::Plan(id), result) => world.on_plan_reply(id, result),
+            Output::Reply(ReplyTo::Pods, Ok(Reply::Pods(plan))) => world.on_pod_plan(at, plan),
             Output::Load(loader) => {
                 world.in_progress(TAKEOVER, [at, at]);
                 let epoch = loader.epoch();
                 world.kind.epochs.insert(at, epoch);
                 let state = match loader.run() {
-                    Ok(state) => Some(state),
+                    Ok(mut state) => {
+                        state.limit_job_logs(world.kind.oracle.retention.max_job_log_bytes);
+                        Some(state)
+                    }
                     Err(ReadError::Deposed) => None,
                     Err(error) => panic!("the rows do not load: {error}"),
                 };
@@ -632,7 +673,10 @@ impl MetadataKind for JobQueue {
             }
             Output::Reply(ReplyTo::WebhookSender, Ok(Reply::Api(due))) => world.call_webhooks(&due),
             Output::Reply(
-                ReplyTo::Ignored | ReplyTo::WebhookSender | ReplyTo::Cancellation(..),
+                ReplyTo::Ignored
+                | ReplyTo::Pods
+                | ReplyTo::WebhookSender
+                | ReplyTo::Cancellation(..),
                 _,
             )
             | Output::Report(_) => {}

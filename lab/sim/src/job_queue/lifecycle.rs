@@ -12,6 +12,17 @@ pub(super) fn check(change: &JobChange<'_>, jobs: &Jobs, policy: &Policy) {
         new.lease.is_some(),
         "lifecycle: the state and the lease of {row}"
     );
+    if change.is_withdrawal() {
+        let mut ranks = old.lease.iter().flat_map(|lease| &lease.ranks);
+        return assert!(
+            new.spec.image.is_some()
+                && new.lease.is_none()
+                && ranks.any(|it| it.pod_uid.is_none())
+                && row["failures"] == change.old_row["failures"],
+            "pods: the placement of {} is withdrawn as {row}",
+            change.old_row
+        );
+    }
     let has_started = new.attempt != old.attempt;
     if let Some(lease) = &new.lease {
         assert!(

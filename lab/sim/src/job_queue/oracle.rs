@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 use prost::Message;
 use quorate_job_queue_core::job::{Job, JobState};
+use quorate_job_queue_core::pods::NODE_PREFIX;
 use quorate_job_queue_core::proto::write::Operation;
 use quorate_job_queue_core::proto::{Batch, Command, Launch, ProcessId, Version, command};
 use quorate_job_queue_core::state::Rows;
@@ -16,6 +17,7 @@ use super::committed::{JobChange, Jobs, is_ending, jobs_of, live_ranks, submissi
 use super::dependencies::{Dependencies, check_workflow};
 use super::lifecycle;
 use super::limits::Limits;
+use super::retention::Retention;
 use crate::counters::Counters;
 use crate::harness::Applied;
 use crate::queue::{Time, ms};
@@ -63,6 +65,7 @@ pub(super) struct Oracle {
     /// The first parts of a batch.
     pub parts: Vec<u8>,
     pub limits: Limits,
+    pub retention: Retention,
     pub dependencies: Dependencies,
     pub jobs: Jobs,
     pub archive: Archive,
@@ -103,6 +106,7 @@ impl Oracle {
         };
         let mut written = Written::default();
         for write in batch.writes {
+            self.retention.on_write(&write, &self.jobs, counters);
             let value = match &write.operation {
                 Some(Operation::Put(value)) => Some(&value[..]),
                 _ => None,
@@ -111,9 +115,8 @@ impl Oracle {
             match (key.split('/').next(), value) {
                 (Some("row"), _) => self.on_row(key, value, policy, &mut written, counters),
                 (Some("archive"), _) => {
-                    written
-                        .removed
-                        .extend(self.archive.on_write(key, value, &self.jobs, counters));
+                    let removed = self.archive.on_write(key, value, &mut self.jobs, counters);
+                    written.removed.extend(removed);
                 }
                 (Some("usage"), Some(json)) => self.on_usage(&parse(json), counters),
                 (Some("audit"), Some(json)) => written.on_audit(&parse(json)),
@@ -123,6 +126,9 @@ impl Oracle {
         }
         self.reruns.extend(&written.reruns);
         self.delete_jobs(&written);
+        let earlier = BTreeMap::from_iter(written.jobs.iter().map(|(id, old, _)| (*id, &**old)));
+        self.retention
+            .check_batch(&self.jobs, &earlier, &written.removed, policy, counters);
         self.check_batch(written, policy, now, counters);
     }
 
@@ -260,6 +266,7 @@ impl Oracle {
             };
             lifecycle::check(&change, &self.jobs, policy);
             lifecycle::check_submission_time(&change);
+            counters.add_if("placements of Pods withdrawn", change.is_withdrawal());
             self.dependencies.check_job(&change, &self.jobs, counters);
             self.check_ended_ranks(&change, now, counters);
             written
@@ -397,6 +404,11 @@ impl Oracle {
             finished_attempts,
             "metering: job {id}"
         );
+        // One batch can withdraw the placement of Pods, and place the same attempt again.
+        if let Some(lease) = job.lease.as_ref().filter(|_| job.spec.image.is_some()) {
+            self.leased_at
+                .insert((id, job.attempt.into()), lease.started_at);
+        }
         let Some(lease) = job.lease.as_ref().filter(|_| job.attempt > earlier_attempt) else {
             return;
         };
@@ -411,9 +423,15 @@ impl Oracle {
         counters.add_if("gangs started", lease.ranks.len() > 1);
         for rank in &lease.ranks {
             let worker = self.workers.get(&rank.node);
+            let is_suitable = if job.spec.image.is_some() {
+                rank.node.starts_with(NODE_PREFIX)
+            } else {
+                worker.is_some_and(|it| it["isDraining"] == false)
+            };
             assert!(
-                worker.is_some_and(|it| it["isDraining"] == false),
-                "placement: job {id} starts on {worker:?}"
+                is_suitable,
+                "placement: job {id} starts on {}: {worker:?}",
+                rank.node
             );
         }
     }
@@ -474,6 +492,10 @@ impl Oracle {
                 if rank.gpus == 0 { 0 } else { 1000 },
             );
         }
+    }
+
+    pub fn on_pod_start(&mut self, id: ProcessId) {
+        assert!(self.started.insert(id), "pods: {id:?} starts twice");
     }
 
     pub fn on_start(&mut self, id: ProcessId, launch: &Launch) {

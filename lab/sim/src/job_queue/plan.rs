@@ -44,6 +44,7 @@ impl Target for JobQueue {
         let (mut kind, mut config) = Self::new(DataShape::PLAIN, rng);
         kind.policy = Arc::new(from_value(policy).context("target.spec")?);
         kind.latest_policy = kind.policy.clone();
+        kind.kubernetes = None;
         (kind.schedulers, kind.load) = (schedulers, Load::Mixed);
         kind.max_part_bytes = None;
         kind.files = None;

@@ -9,6 +9,7 @@ use quorate_job_queue_core::controller::{Call, JobController};
 use quorate_job_queue_core::delivery::DeliveryResult;
 use quorate_job_queue_core::file_copies::Listing;
 use quorate_job_queue_core::files::{FileReply, Upload};
+use quorate_job_queue_core::pods::PodAssignment;
 use quorate_job_queue_core::proto::{ProcessId, SyncRequest, SyncResponse, Version};
 use quorate_job_queue_core::state::State;
 use quorate_multi_raft_core::Request;
@@ -17,6 +18,7 @@ use quorate_wire::job_queue::Policy;
 use serde_json::Value;
 
 use super::oracle::{LeaderClock, Oracle};
+use super::pods::Kubernetes;
 use crate::queue::Time;
 
 /// Tenants that have one job at a time, always within their quota.
@@ -40,6 +42,7 @@ pub struct JobQueue {
     pub(super) loaded_policies: BTreeMap<usize, (Arc<Policy>, Attempts)>,
     pub(super) cron: Option<CronClient>,
     pub(super) files: Option<Files>,
+    pub(super) kubernetes: Option<Kubernetes>,
     /// The bytes of snapshots and files that a link carries per second, if that is limited.
     pub(super) transfer_rate: Option<u64>,
     /// The document of each job that was read as finished, and the number of its reruns before that.
@@ -207,6 +210,7 @@ pub(crate) enum ReplyTo {
     /// With the calling scheduler and its generation.
     Files(usize, u64, FileStep),
     Plan(u64),
+    Pods,
     Ignored,
     WebhookSender,
 }
@@ -237,6 +241,10 @@ pub(crate) enum Event {
     Repair(usize),
     LoadPolicy(usize),
     Sweep(usize),
+    SyncPods(usize),
+    ReconcilePod(usize, Box<PodAssignment>),
+    /// With the Pod's UID and its exit code.
+    PodExit(usize, i32),
     FileReply(usize, FileStep, Box<FileReply>),
     /// The end of the load for an epoch.
     Loaded(usize, u64, Option<Box<State>>),

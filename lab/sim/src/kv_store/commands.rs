@@ -40,6 +40,10 @@ impl World {
             });
             if self.kind.model.is_retry(&request, &outcome) {
                 self.counters.add("retries deduplicated");
+                self.counters.add_if(
+                    "retries answered from a response's own row",
+                    self.kind.parameters.machine.max_inline_responses == 0,
+                );
                 continue;
             }
             let op = request.op.expect("a request has an operation");
@@ -53,6 +57,16 @@ impl World {
     }
 
     fn update_model(&mut self, group: GroupId, now_ms: u64, op: &Op, outcome: &Outcome) {
+        let machine = self.kind.parameters.machine;
+        if let Op::Seal(expected) = op
+            && self
+                .kind
+                .model
+                .abandon_merge(group, expected, outcome, machine)
+        {
+            self.counters.add("merges abandoned");
+            return self.check_quorums(group);
+        }
         let mut writes = self.kind.model.apply(group, now_ms, op, outcome);
         if matches!(op, Op::Restore(_)) {
             self.check_loaded(&writes, outcome);

@@ -1,7 +1,7 @@
 //! The faults of a seed, and those that only a KvStore has.
 
 use fastrand::Rng;
-use quorate_kv_store_core::{Machine, level, node};
+use quorate_kv_store_core::{level, node};
 use quorate_multi_raft_core::{Input, Request};
 
 use super::parameters::Parameters;
@@ -17,7 +17,8 @@ impl Parameters {
             group: Some(GroupConfig {
                 metadata_voters: Some(self.metadata_voters()),
                 feature_level: level::LATEST,
-                ..GroupConfig::new(self.max_members, Machine)
+                max_apply_bytes: self.max_apply_bytes,
+                ..GroupConfig::new(self.max_members, self.machine)
             }),
             recovery_timeout: ms(15_000),
             description: format!("{self:?}"),

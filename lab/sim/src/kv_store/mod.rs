@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `parameters`, `state`, `kind` | a seed's settings and state, and the connection to the harness |
 //! | `process`, `operator`, `faults` | the server's shell, scaling and restarts, and the faults |
+//! | `machine` | the ranges' state machine with a seed's limits |
 //! | `client`, `calls`, `random_requests` | the load: the lab's workloads, and requests with every option |
 //! | `model`, `timeline` | a reference model of all ranges, and what strong reads may return |
 //! | `oracle`, `pending_writes`, `observed_store` | check the values and stamps in responses, and on the members' disks |
@@ -26,6 +27,7 @@ mod dynamodb_calls;
 mod faults;
 mod kind;
 mod liveness;
+mod machine;
 mod model;
 mod observed_store;
 mod operator;

@@ -9,7 +9,8 @@ use quorate_kv_store_dynamodb::Timing;
 use quorate_raft::MemberAddress;
 
 use super::dynamodb::workload::Settings;
-use crate::harness::draw_size;
+use super::machine::LimitedMachine;
+use crate::harness::{draw_apply_limit, draw_size, side_rng};
 use crate::queue::{Time, micros, ms};
 
 pub(super) const MAX_REPLICATION_FACTOR: usize = 5;
@@ -57,6 +58,8 @@ pub(super) struct Parameters {
     pub tombstone_lifetime: Duration,
     pub batch_bytes: usize,
     pub max_log_bytes: u64,
+    pub max_apply_bytes: Option<usize>,
+    pub machine: LimitedMachine,
     pub placement: placement::Config,
 }
 
@@ -124,6 +127,8 @@ impl Parameters {
             tombstone_lifetime: Duration::from_micros(max_skew) + request_timeout + millis(1000),
             batch_bytes: one_of(rng, [100, 4000]),
             max_log_bytes: one_of(rng, [8 << 10, 1 << 20]),
+            max_apply_bytes: None,
+            machine: LimitedMachine::DEFAULT,
             placement: placement::Config {
                 replication_factor,
                 split_bytes,
@@ -146,6 +151,12 @@ impl Parameters {
     pub fn draw_with_limits(rng: &mut Rng) -> Self {
         let millis = Duration::from_millis;
         let mut drawn = Self::draw(rng);
+        let side = &mut side_rng(rng);
+        drawn.max_apply_bytes = draw_apply_limit(side);
+        drawn.machine.abandons_merges = side.u8(..3) == 0;
+        if side.u8(..3) == 0 {
+            drawn.machine.max_inline_responses = one_of(side, [0, 0, 1, 2]);
+        }
         if rng.u8(..4) > 0 {
             drawn.max_members = drawn.max_members.min(drawn.metadata_voters() + 1);
             drawn.members = drawn.members.min(drawn.max_members);

@@ -60,6 +60,8 @@ impl Parameters {
                 replays_replies: true,
                 batch_delay: self.batch_delay,
                 delays_commit_notices: true,
+                max_apply_bytes: self.max_apply_bytes,
+                snapshot_damage: self.snapshot_damage,
                 ..GroupConfig::new(self.nodes, WithoutHistory)
             }),
             recovery_timeout: ms(15_000),

@@ -97,6 +97,10 @@ reached! {
         "Raft replies replayed",
         "rounds in which proposals waited for a batch",
         "delayed commit notices",
+        "applies written in several batches",
+        "applies ended by their responses",
+        "snapshot chunks damaged in transit",
+        "damaged snapshot files refused",
     ]
 }
 

@@ -7,7 +7,8 @@ use std::time::Duration;
 use fastrand::Rng;
 
 use crate::harness::{
-    DataShape, FaultMix, FaultRates, draw_raft_limits, draw_run_length, draw_size,
+    DataShape, FaultMix, FaultRates, SnapshotDamage, draw_apply_limit, draw_raft_limits,
+    draw_run_length, draw_size, side_rng,
 };
 use crate::queue::{Time, ms};
 
@@ -113,6 +114,10 @@ pub struct Parameters {
     pub lag_bound: u64,
     /// Each process draws its own batch sizes, windows and queue lengths.
     pub has_small_limits: bool,
+    /// Applying stops for a write, or ends its task, after this many bytes.
+    pub max_apply_bytes: Option<usize>,
+    /// Where bits of snapshots flip.
+    pub snapshot_damage: Option<SnapshotDamage>,
 }
 
 /// A delay under which the group must still make progress.
@@ -147,6 +152,7 @@ pub enum RebuildMethod {
 impl Parameters {
     /// Draws random parameters.
     pub fn draw(shape: DataShape, rng: &mut Rng) -> Self {
+        let side = &mut side_rng(rng);
         let mix = FaultMix::draw(rng);
         let scale = if shape.is_large { 8 } else { 1 };
         let profile = rng.u8(..24);
@@ -216,6 +222,12 @@ impl Parameters {
             slowness,
             lag_bound: draw_size(rng, 31) as u64,
             has_small_limits: true,
+            max_apply_bytes: draw_apply_limit(side),
+            snapshot_damage: match side.u8(..6) {
+                0 => Some(SnapshotDamage::InTransit),
+                1 => Some(SnapshotDamage::OnDisk),
+                _ => None,
+            },
         };
         if profile >= 21 {
             parameters.favor_snapshots();

@@ -46,6 +46,8 @@ impl Target for Raft {
             overlapping_changes: false,
             slow_installs: false,
             slow_snapshots: None,
+            max_apply_bytes: None,
+            snapshot_damage: None,
             rebuild: None,
             batch_delay: 0,
             request_timeout_ms: 600,

@@ -12,12 +12,13 @@ use quorate_raft_cluster_core::{
 };
 
 use super::machine::ObservedMachine;
-use super::model::{MAX_DELETE_COST, Model, READABLE};
+use super::model::{MAX_DELETE_BYTES, MAX_DELETE_COST, Model, READABLE};
 use super::process::TICK;
 use super::state::{Event, Mvcc, Process, Watcher, World};
 use crate::harness::{
     Config, DataShape, ELECTION, FaultMix, FaultRates, GroupConfig, GroupEvent, Guarantee, Kind,
-    Nemesis, Phase, SNAPSHOT_TRANSFER, draw_raft_limits, draw_run_length, draw_size,
+    Nemesis, Phase, SNAPSHOT_TRANSFER, draw_apply_limit, draw_raft_limits, draw_run_length,
+    draw_size, side_rng,
 };
 use crate::queue::{Time, ms};
 use crate::seeds::{Bug, bugs_of};
@@ -33,6 +34,9 @@ impl Kind for Mvcc {
         "renewals",
         "leases that expired with keys",
         "leases deleted in several revisions",
+        "deletes refused as too large",
+        "deletes refused before the upgrade",
+        "applies written in several batches",
         "transactions that failed after a write",
         "slow clusters",
         "hash reports",
@@ -57,7 +61,11 @@ impl Kind for Mvcc {
     type Event = Event;
 
     fn new(_: DataShape, rng: &mut Rng) -> (Self, Config<Self>) {
-        let limits = draw_limits(rng);
+        let side = &mut side_rng(rng);
+        let limits = Limits {
+            max_delete_bytes: draw_size(side, 7) * MAX_DELETE_BYTES,
+            ..draw_limits(rng)
+        };
         // Other faults, and the end of a short run, would cut a stall short before a TTL has passed.
         let has_long_stalls = rng.u8(..6) == 0;
         let mix = if has_long_stalls {
@@ -108,7 +116,13 @@ impl Kind for Mvcc {
         let nodes = if rng.u8(..3) == 0 { 1 } else { 3 };
         let group = GroupConfig {
             feature_level: BOUNDED_DELETE_LEVEL,
-            upgrade_at: if rng.u8(..4) == 0 { ms(400) } else { 0 },
+            // Some leases expire before the upgrade.
+            upgrade_at: if rng.u8(..4) == 0 {
+                ms(side.u64(400..2000))
+            } else {
+                0
+            },
+            max_apply_bytes: draw_apply_limit(side),
             machine: kind.machine.clone(),
             network: FaultRates::draw(rng, 20, 20, 20),
             crashes_in_tasks: rng.bool(),

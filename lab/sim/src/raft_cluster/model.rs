@@ -18,6 +18,8 @@ use crate::queue::{Time, ms};
 pub(super) const READABLE: &str = "the store is readable";
 /// No record of a client counts for more against [`Limits::max_delete_cost`].
 pub(super) const MAX_DELETE_COST: usize = 375;
+/// The same for [`Limits::max_delete_bytes`], which applies before the upgrade.
+pub(super) const MAX_DELETE_BYTES: usize = 213;
 
 #[derive(Default)]
 pub(super) struct Model {
@@ -91,11 +93,20 @@ impl Model {
             let (revision, found) = (response.revision, response.into_result());
             let expected = self.execute(op.clone(), found.is_err(), entry, now, counters);
             if matches!(found, Err(EtcdError::DeleteTooLarge)) {
-                let cost = self.keys.roll_back() * MAX_DELETE_COST;
-                assert!(
-                    cost > self.limits.max_delete_cost,
-                    "{op:?} is not too large"
-                );
+                let records = self.keys.roll_back();
+                let (may_exceed, counter) = if entry.level < BOUNDED_DELETE_LEVEL {
+                    (
+                        records * MAX_DELETE_BYTES > self.limits.max_delete_bytes,
+                        "deletes refused before the upgrade",
+                    )
+                } else {
+                    (
+                        records * MAX_DELETE_COST > self.limits.max_delete_cost,
+                        "deletes refused as too large",
+                    )
+                };
+                assert!(may_exceed, "{op:?} is not too large");
+                counters.add(counter);
             } else {
                 assert_eq!(found, expected, "the result of {op:?}");
                 if found.is_err() {
@@ -120,8 +131,7 @@ impl Model {
         for changes in entry.changes.chunk_by(|a, b| a.revision == b.revision) {
             // The end of a lease includes the first record that exceeds the limit.
             assert!(
-                entry.level < BOUNDED_DELETE_LEVEL
-                    || total_cost(&changes[..changes.len() - 1]) <= self.limits.max_delete_cost,
+                self.fits(&changes[..changes.len() - 1], entry.level),
                 "revision {} deletes too much",
                 changes[0].revision
             );
@@ -200,7 +210,7 @@ impl Model {
             }
             Op::LeaseRevoke(id) => {
                 self.leases.remove(&id).ok_or(EtcdError::LeaseNotFound)?;
-                self.delete_keys_of(id, &entry.changes, counters);
+                self.delete_keys_of(id, &entry.changes, entry.level, counters);
             }
             Op::Compact(revision) => match revision as u64 {
                 revision if revision > self.keys.revision() => return Err(EtcdError::FutureRev),
@@ -247,7 +257,7 @@ impl Model {
                 id != 0 && !live.contains(&id),
                 "lease: a key expires before {id}"
             );
-            self.delete_keys_of(id, changes, counters);
+            self.delete_keys_of(id, changes, entry.level, counters);
             counters.add("leases that expired with keys");
         }
         for id in self.keys.current.values().map(|kv| kv.lease) {
@@ -267,10 +277,19 @@ impl Model {
         self.compacted = found;
     }
 
+    /// Whether these changes are within the limit on one revision at a feature level.
+    fn fits(&self, changes: &[Change], level: u32) -> bool {
+        if level < BOUNDED_DELETE_LEVEL {
+            deleted_bytes(changes) <= self.limits.max_delete_bytes
+        } else {
+            total_cost(changes) <= self.limits.max_delete_cost
+        }
+    }
+
     /// Deletes an ended lease's keys in one revision, or the first of them if they exceed the limit.
-    fn delete_keys_of(&mut self, id: i64, changes: &[Change], counters: &mut Counters) {
+    fn delete_keys_of(&mut self, id: i64, changes: &[Change], level: u32, counters: &mut Counters) {
         let mut attached = self.keys.of_lease(id);
-        if total_cost(changes) > self.limits.max_delete_cost {
+        if !self.fits(changes, level) {
             counters.add_if(
                 "leases deleted in several revisions",
                 changes.len() < attached.len(),

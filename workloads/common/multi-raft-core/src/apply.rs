@@ -1,6 +1,7 @@
 //! Applies committed Raft entries. All changes of an entry (state machine keys, sessions,
 //! configuration, removed members and applied index) go into one atomic batch, so a crash keeps all
-//! of them or none. Consecutive entries share a batch until it reaches [`MAX_BATCH_BYTES`].
+//! of them or none. Consecutive entries share a batch until it reaches
+//! [`StateMachine::max_apply_bytes`].
 
 use std::collections::BTreeSet;
 
@@ -22,14 +23,6 @@ use crate::work::CreatedGroup;
 /// The term of a created group's initial position. Its entries all have later terms.
 pub(crate) const INITIAL_TERM: Term = 1;
 
-/// A batch ends with the entry that takes it beyond this size. Short entries can write much, and a
-/// member that catches up would otherwise hold the writes of thousands of them in memory.
-const MAX_BATCH_BYTES: usize = 4 << 20;
-
-/// A task ends with the entry that takes its responses beyond this size. Short entries can return
-/// much, and every member computes the responses, also when it replays its log.
-const MAX_RESPONSE_BYTES: usize = 4 << 20;
-
 /// The result of applying a batch of entries.
 pub(crate) struct Applied {
     pub index: Index,
@@ -41,7 +34,7 @@ pub(crate) struct Applied {
 }
 
 /// Applies `entries` in order and skips those already applied. An entry that fails writes nothing.
-/// Stops early at [`MAX_RESPONSE_BYTES`].
+/// Stops early once the responses reach [`StateMachine::max_apply_bytes`].
 pub(crate) fn apply(
     store: &dyn StateStore,
     machine: &dyn StateMachine,
@@ -54,9 +47,10 @@ pub(crate) fn apply(
     let mut outcomes = Vec::with_capacity(entries.len());
     let mut swept_at_ms = None;
     let (mut created, mut notified) = (Vec::new(), false);
+    let max_bytes = machine.max_apply_bytes();
     let mut response_bytes = 0;
     let mut entries = entries.into_iter();
-    while response_bytes < MAX_RESPONSE_BYTES
+    while response_bytes < max_bytes
         && let Some(entry) = entries.next()
     {
         if entry.index <= meta.applied.index {
@@ -70,7 +64,7 @@ pub(crate) fn apply(
             return Err(damaged(group, why));
         }
         // A created group must not become visible without the flush below.
-        if overlay.bytes() >= MAX_BATCH_BYTES && created.is_empty() {
+        if overlay.bytes() >= max_bytes && created.is_empty() {
             let full = std::mem::replace(&mut overlay, Overlay::new(store));
             write_batch(store, group, full, &meta)?;
         }
@@ -301,7 +295,8 @@ mod tests {
         fn apply(&self, txn: &mut Txn<'_, '_>, index: u64, _: Bytes) -> Result<Bytes, StateError> {
             let written = Meta::read(&self.0, GROUP)?.applied.index;
             assert!(index - written <= 2, "entry {index} follows {written}");
-            txn.put(&index.to_be_bytes(), vec![0; MAX_BATCH_BYTES / 2].into());
+            let value = vec![0; self.max_apply_bytes() / 2];
+            txn.put(&index.to_be_bytes(), value.into());
             Ok(Bytes::new())
         }
 

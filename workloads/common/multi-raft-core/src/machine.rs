@@ -42,6 +42,14 @@ pub trait StateMachine: Debug + Send + Sync + 'static {
     /// space, end accepted work, take a backup or keep leases alive must pass.
     fn needs_space(&self, command: &Bytes) -> bool;
 
+    /// A batch of writes ends with the entry that takes it to this size, and an apply task ends with
+    /// the entry that takes its responses to this size. Short entries can write or return much, and
+    /// a member that catches up would otherwise hold that for thousands of them. The limit must be
+    /// positive, and changes no result. The simulator lowers it.
+    fn max_apply_bytes(&self) -> usize {
+        4 << 20
+    }
+
     /// The command's kind of operation, for diagnostics. It contains no user data.
     fn operation(&self, _command: &Bytes) -> &'static str {
         "write"

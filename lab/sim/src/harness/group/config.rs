@@ -37,6 +37,19 @@ pub struct GroupConfig {
     pub batch_delay: Time,
     /// Whether commit notices wait for the next append under load, as in every server.
     pub delays_commit_notices: bool,
+    /// Replaces the machine's limit on the writes of a batch and on the responses of an apply task.
+    pub max_apply_bytes: Option<usize>,
+    /// Where bits of snapshots flip while the faults last.
+    pub snapshot_damage: Option<SnapshotDamage>,
+}
+
+/// Where a snapshot is damaged. A seed has one kind, so that one checksum cannot hide the other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SnapshotDamage {
+    /// In a chunk on the network. The chunk's checksum detects it.
+    InTransit,
+    /// In the sender's file. Only the checksums in the file detect it.
+    OnDisk,
 }
 
 impl GroupConfig {
@@ -62,6 +75,8 @@ impl GroupConfig {
             replays_replies: false,
             batch_delay: 0,
             delays_commit_notices: false,
+            max_apply_bytes: None,
+            snapshot_damage: None,
         }
     }
 }

@@ -20,13 +20,17 @@ pub struct Applied {
 #[derive(Debug)]
 pub(super) struct RecordingMachine {
     inner: Arc<dyn StateMachine>,
+    max_apply_bytes: usize,
     recorded: Mutex<Vec<Applied>>,
 }
 
 impl RecordingMachine {
-    pub fn new(inner: Arc<dyn StateMachine>) -> Self {
-        let recorded = Mutex::default();
-        RecordingMachine { inner, recorded }
+    pub fn new(inner: Arc<dyn StateMachine>, max_apply_bytes: Option<usize>) -> Self {
+        RecordingMachine {
+            max_apply_bytes: max_apply_bytes.unwrap_or_else(|| inner.max_apply_bytes()),
+            inner,
+            recorded: Mutex::default(),
+        }
     }
 
     /// Returns the commands applied since the last call.
@@ -63,6 +67,10 @@ impl StateMachine for RecordingMachine {
 
     fn needs_space(&self, command: &Bytes) -> bool {
         self.inner.needs_space(command)
+    }
+
+    fn max_apply_bytes(&self) -> usize {
+        self.max_apply_bytes
     }
 
     fn restore_value(&self, key: &[u8], value: Bytes, index: u64) -> Result<Bytes, StateError> {

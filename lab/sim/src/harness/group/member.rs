@@ -335,7 +335,7 @@ impl<K: Kind> World<K> {
             }))
         };
         let chunk_bytes = self.count_snapshot(target, to, message);
-        let bytes = encode_message(message);
+        let bytes = encode_message(self.damage_chunk(message).as_ref().unwrap_or(message));
         let arrives = self.transmit(Channel::Raft, at, target, chunk_bytes, bytes, event)
             && self.nodes[target].disk.raft.identity == Some(to);
         if !arrives && self.rng.u8(..8) == 0 {

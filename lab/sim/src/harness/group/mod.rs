@@ -8,6 +8,7 @@
 //! | `member` | a member's start, its rounds and its messages |
 //! | `batching` | its batch queue and its delayed commit notices |
 //! | `snapshots` | the duration and the bounds of snapshot transfers |
+//! | `snapshot_damage` | the faults that flip bits of snapshots |
 //! | `old_replies` | replays of the replies of its peers |
 //! | `storage` | its WAL writer and its disk tasks |
 //! | `admin` | forms the group and replaces lost members, as the operator does |
@@ -28,6 +29,7 @@ mod member;
 mod old_replies;
 mod promises;
 mod replay;
+mod snapshot_damage;
 mod snapshots;
 pub(super) mod state;
 mod storage;

@@ -33,7 +33,10 @@ pub(in crate::harness) struct Group {
 impl Group {
     pub fn new(config: GroupConfig) -> Self {
         Group {
-            machine: Arc::new(RecordingMachine::new(config.machine.clone())),
+            machine: Arc::new(RecordingMachine::new(
+                config.machine.clone(),
+                config.max_apply_bytes,
+            )),
             committed: BTreeMap::new(),
             led_term: 0,
             admin: Admin::default(),
@@ -58,6 +61,8 @@ pub(super) struct Snapshots {
     pub(super) largest: BTreeMap<GroupId, u64>,
     /// The receiver, the group, the index and the checksum of each file that was offered.
     pub(super) offered: BTreeSet<(MemberId, GroupId, Index, u32)>,
+    /// Each chunk that was damaged in transit: its file's checksum, its offset and its bytes.
+    pub(super) damaged_chunks: BTreeSet<(u32, u64, Vec<u8>)>,
 }
 
 #[derive(Default)]

@@ -139,6 +139,7 @@ impl<K: Kind> World<K> {
                 MemberEvent::TaskDue(group, task),
             );
         }
+        self.check_chunk(at, &task);
         let (queue, budget) = (task.queue(), self.crash_budget(&task));
         let shared = self.group();
         if let (Task::Apply(entries), GROUP) = (&*task, group) {
@@ -148,18 +149,27 @@ impl<K: Kind> World<K> {
         let data = &self.nodes[at].disk.raft;
         let disk: Disk = Arc::new(data.fs.clone());
         data.fs.fail_after(budget.map(|budget| budget * 100));
+        let store = InterruptedStore {
+            store: &data.store,
+            left: AtomicU64::new(budget.unwrap_or(u64::MAX)),
+            writes: AtomicU64::new(0),
+        };
         let context = Context {
             disk: &disk,
-            store: &InterruptedStore {
-                store: &data.store,
-                left: AtomicU64::new(budget.unwrap_or(u64::MAX)),
-            },
+            store: &store,
             machine: &*machine,
             feature_level,
             group,
         };
         let result = run(*task, &context);
         data.fs.fail_after(None);
+        if let TaskResult::Applied { remaining, .. } = &result {
+            let writes = store.writes.into_inner();
+            self.counters
+                .add_if("applies written in several batches", writes > 1);
+            self.counters
+                .add_if("applies ended by their responses", !remaining.is_empty());
+        }
         for applied in machine.take() {
             K::on_group_event(self, at, GroupEvent::Applied(&applied));
             let committed = self.group().committed.entry(group).or_default();
@@ -175,6 +185,7 @@ impl<K: Kind> World<K> {
             let delay = ms(self.rng.u64(1..200));
             return self.start_after(delay, at);
         }
+        self.damage_snapshot_file(at, group, &result);
         // A sample reads the whole state, which a plan's load makes large.
         let sample_interval = STATE_SAMPLE_INTERVAL * if self.is_scripted() { 50 } else { 1 };
         match &result {
@@ -239,6 +250,8 @@ impl<K: Kind> World<K> {
 struct InterruptedStore<'a> {
     store: &'a MapStore,
     left: AtomicU64,
+    /// The number of batches written.
+    writes: AtomicU64,
 }
 
 impl InterruptedStore<'_> {
@@ -271,6 +284,7 @@ impl Read for InterruptedStore<'_> {
 impl StateStore for InterruptedStore<'_> {
     fn write(&self, batch: Batch) -> Result<(), StateError> {
         self.spend()?;
+        self.writes.fetch_add(1, Ordering::Relaxed);
         self.store.write(batch)
     }
 

@@ -290,14 +290,22 @@ impl Table {
         if definition.is_backfilling || !self.jobs.is_empty() {
             return Some(format!("the DynamoDB jobs {:?} do not end", self.jobs));
         }
+        let item = self.overdue_item(wall_ms)?;
+        let row = self.rows(self.position())[item];
+        Some(format!("item {item} does not expire: {row:?}"))
+    }
+
+    fn overdue_item(&self, wall_ms: u64) -> Option<usize> {
+        self.definition.filter(|it| it.has_ttl)?;
         let rows = self.rows(self.position());
-        let has_expired = |item: &usize| {
+        (0..ITEMS).find(|item| {
             let deadline = rows[*item].and_then(|it| it.expires_at_ms);
             deadline.is_some_and(|at_ms| at_ms < wall_ms)
-        };
-        let item = (0..ITEMS)
-            .find(has_expired)
-            .filter(|_| definition.has_ttl)?;
-        Some(format!("item {item} does not expire: {:?}", rows[item]))
+        })
+    }
+
+    /// An overdue item whose timer a running job may have read.
+    pub fn expiring_item(&self, wall_ms: u64) -> Option<usize> {
+        self.overdue_item(wall_ms).filter(|_| !self.jobs.is_empty())
     }
 }

@@ -116,6 +116,21 @@ impl Workload {
         {
             return Some(call);
         }
+        if let Some(item) = self.table.expiring_item(wall_ms)
+            && rng.bool()
+        {
+            // The job then holds a timer that the item no longer has.
+            let change = Change {
+                item,
+                action: Action::Put {
+                    group: None,
+                    expires_at_ms: None,
+                },
+                condition: Condition::Always,
+            };
+            let id = self.table.add_write(vec![change], now);
+            return Some(self.write(id));
+        }
         match rng.u8(..24) {
             0 if self.settings.has_trims => {
                 let is_noop = rng.u8(..4) == 0;
@@ -371,6 +386,7 @@ impl Workload {
         counters: &mut Counters,
     ) {
         let before = self.table.definition;
+        let expiring = self.table.expiring_item(wall_ms);
         let commit = self.table.on_commit(entries, now, wall_ms);
         let definition = self
             .table
@@ -396,6 +412,12 @@ impl Workload {
         }));
         if let Some(commit) = commit {
             counters.add_if("DynamoDB items expired", commit.began_at.is_none());
+            let is_saved =
+                |item: usize| commit.new[item].is_some_and(|it| it.expires_at_ms.is_none());
+            counters.add_if(
+                "DynamoDB items rewritten during their expiry",
+                expiring.is_some_and(is_saved),
+            );
             let began_at = commit.began_at.unwrap_or(now);
             for item in (0..ITEMS).filter(|item| commit.old[*item] != commit.new[*item]) {
                 let images = [commit.old[item], commit.new[item]];

@@ -6,11 +6,12 @@ use bytes::Bytes;
 use prost::Message as _;
 use quorate_kv_store_core::keys;
 use quorate_kv_store_core::range::{
-    Descriptor, Entry, Op, Purge, RangeState, Record, RestoreBatch, Split,
+    Descriptor, Entry, Op, Outcome, Purge, RangeState, Record, RestoreBatch, Split,
 };
 use quorate_multi_raft_core::GroupId;
 
 use super::keyspace::Model;
+use crate::kv_store::machine::LimitedMachine;
 
 impl Model {
     /// Checks that the range may run the operation. Returns false if it can have no effect.
@@ -110,6 +111,31 @@ impl Model {
         }
         self.range(last).restore = Some(restore);
         writes
+    }
+
+    /// Checks the outcome of a seal. Returns true if the range was too large, and serves again.
+    pub fn abandon_merge(
+        &mut self,
+        group: GroupId,
+        expected: &Descriptor,
+        outcome: &Outcome,
+        machine: LimitedMachine,
+    ) -> bool {
+        let range = self.ranges.get_mut(&group);
+        let Some(range) = range.filter(|it| it.is_frozen && it.descriptor == *expected) else {
+            return false;
+        };
+        let is_too_large = machine.is_too_large(range);
+        assert_eq!(
+            *outcome == Outcome::Rejected(()),
+            is_too_large,
+            "merge: the seal of {range:?} gets {outcome:?}"
+        );
+        if is_too_large {
+            range.is_frozen = false;
+            range.descriptor.generation += 1;
+        }
+        is_too_large
     }
 
     pub(super) fn merge(&mut self, group: GroupId, right: GroupId) {

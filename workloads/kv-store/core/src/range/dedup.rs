@@ -10,8 +10,6 @@ use super::request_id::RequestId;
 use super::response::{Outcome, Response};
 use super::writer::RangeWriter;
 
-/// Responses in the origin's own row, where they cost no further write or deletion.
-const MAX_INLINE_RESPONSES: usize = 32;
 /// A range forgets an origin only if this many others have written since, and the origin has been
 /// idle for [`ORIGIN_LIFETIME_MS`]. A clock jump alone forgets nothing.
 pub(super) const MIN_ORIGINS: usize = 256;
@@ -105,7 +103,10 @@ impl RangeWriter<'_, '_, '_> {
             origin.first_incomplete = first_incomplete;
             origin.inline.retain(|it| it.sequence >= first_incomplete);
         }
-        let excess = origin.inline.len().saturating_sub(MAX_INLINE_RESPONSES);
+        let excess = origin
+            .inline
+            .len()
+            .saturating_sub(self.limits.max_inline_responses);
         for Completion { sequence, response } in origin.inline.drain(..excess) {
             self.txn.put(&response_key(id, sequence), encode(&response));
             origin.last_spilled = origin.last_spilled.max(sequence);

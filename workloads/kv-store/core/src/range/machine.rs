@@ -7,6 +7,7 @@ use quorate_multi_raft_core::{
 use quorate_store::StateError;
 
 use super::layout::{Result, STATE, decode, encode};
+use super::limits::Limits;
 use super::request::{Command, Op, Prepare, Request};
 use super::response::{Outcome, Response, Responses};
 use super::state::{BackupPosition, Descriptor, RangeState};
@@ -33,18 +34,34 @@ pub fn first_range(id: GroupId) -> Vec<(Bytes, Bytes)> {
     vec![(Bytes::from_static(STATE), encode(&state))]
 }
 
-impl StateMachine for RangeMachine {
-    fn apply(&self, txn: &mut Txn<'_, '_>, _index: u64, command: Bytes) -> Result<Bytes> {
+impl RangeMachine {
+    /// Applies a command under the limits that `limits` chooses for the range's state before it.
+    pub fn apply_with_limits(
+        txn: &mut Txn<'_, '_>,
+        command: Bytes,
+        limits: impl FnOnce(&RangeState) -> Limits,
+    ) -> Result<Bytes> {
         let Command { now_ms, requests } = decode_command(command)?;
         let missing = || StateError::Corrupt(format!("range {} has no descriptor", txn.group()));
-        let state = decode(txn.get(STATE)?.ok_or_else(missing)?)?;
-        let mut writer = RangeWriter { txn, state, now_ms };
+        let state: RangeState = decode(txn.get(STATE)?.ok_or_else(missing)?)?;
+        let mut writer = RangeWriter {
+            txn,
+            limits: limits(&state),
+            state,
+            now_ms,
+        };
         let responses = requests
             .into_iter()
             .map(|request| writer.apply(request))
             .collect::<Result<_>>()?;
         writer.txn.put(STATE, encode(&writer.state));
         Ok(encode(&Responses { responses }))
+    }
+}
+
+impl StateMachine for RangeMachine {
+    fn apply(&self, txn: &mut Txn<'_, '_>, _index: u64, command: Bytes) -> Result<Bytes> {
+        Self::apply_with_limits(txn, command, |_| Limits::DEFAULT)
     }
 
     fn required_level(&self, command: &Bytes) -> Result<u32> {

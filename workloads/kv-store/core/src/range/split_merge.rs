@@ -10,8 +10,6 @@ use super::writer::RangeWriter;
 use crate::changelog;
 use crate::planted::planted;
 
-/// The largest range that can be merged into its neighbour: its rows must fit in one command.
-pub const MAX_MERGE_BYTES: u64 = 8 << 20;
 /// The most that protobuf adds to a [`Row`].
 const ROW_OVERHEAD_BYTES: usize = 16;
 
@@ -124,9 +122,9 @@ impl RangeWriter<'_, '_, '_> {
         self.txn
             .scan(CONTENTS.0, Some(CONTENTS.1), &mut |row, value| {
                 bytes += (row.len() + value.len() + ROW_OVERHEAD_BYTES) as u64;
-                bytes <= MAX_MERGE_BYTES
+                bytes <= self.limits.max_merge_bytes
             })?;
-        Ok(bytes <= MAX_MERGE_BYTES)
+        Ok(bytes <= self.limits.max_merge_bytes)
     }
 
     pub fn merge(&mut self, merge: Merge) -> Result<Outcome> {

@@ -11,6 +11,7 @@ use quorate_multi_raft_core::Txn;
 use quorate_replication::{LOGICAL_BITS, timestamp_at};
 
 use super::layout::{self, Result, Space, decode, encode};
+use super::limits::Limits;
 use super::response::{ConditionFailed, Outcome};
 use super::state::{Entry, Epoch, Intent, RangeState, Record};
 use crate::api::{ABSENT, Batch, Mutation, Operation, Stamp};
@@ -27,6 +28,7 @@ pub(super) struct RangeWriter<'t, 'a, 'b> {
     /// Stored after the command's last request.
     pub state: RangeState,
     pub now_ms: u64,
+    pub limits: Limits,
 }
 
 /// Whether a batch may proceed. A refusal is a response, whereas an error is a storage failure.
