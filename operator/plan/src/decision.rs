@@ -36,6 +36,42 @@ pub struct Decision<S> {
     pub wait_limit: WaitLimit,
     /// How much of the awaited work is left, if a phase counts it.
     pub remaining_work: Option<u64>,
+    /// `None` without a Raft group, and while the observation proves neither state.
+    pub leadership: Option<Leadership>,
+}
+
+/// Whether a resource's Raft group has a leader. The engine reports each change as an event.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Leadership {
+    /// A quorum follows this pod.
+    Elected { pod: String, term: u64 },
+    /// No leader can be elected, for this cause.
+    QuorumLost(String),
+}
+
+impl Leadership {
+    /// The event that reports the change from `previous`, if there is one.
+    #[must_use]
+    pub fn event_after(&self, previous: &Self) -> Option<Event> {
+        let (reason, message) = match (previous, self) {
+            (Self::QuorumLost(_), Self::QuorumLost(_)) => return None,
+            (_, Self::QuorumLost(cause)) => (Reason::QUORUM_LOST, cause.clone()),
+            (Self::QuorumLost(_), Self::Elected { pod, term }) => (
+                Reason::LEADER_ELECTED,
+                format!("{pod} is the leader in term {term}, so the group has a quorum again"),
+            ),
+            _ if self == previous => return None,
+            (_, Self::Elected { pod, term }) => (
+                Reason::LEADER_ELECTED,
+                format!("{pod} is the leader in term {term}"),
+            ),
+        };
+        Some(Event {
+            warning: reason == Reason::QUORUM_LOST,
+            reason,
+            message,
+        })
+    }
 }
 
 /// An action that a safety check refused.
@@ -105,6 +141,7 @@ impl<S> Decision<S> {
             requeue_after: self.requeue_after,
             wait_limit: self.wait_limit,
             remaining_work: self.remaining_work,
+            leadership: self.leadership,
         }
     }
 }

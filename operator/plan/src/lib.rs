@@ -31,6 +31,7 @@ mod observed;
 mod old_members;
 mod overlap;
 pub mod planted;
+mod plural;
 mod pod;
 mod pool;
 mod prometheus_rule;

@@ -5,11 +5,11 @@ use quorate_wire::{GroupRequest, MemberState, Suffrage};
 use super::leader::LeaderView;
 use super::view::{Group, Voters};
 use super::{marks, predicates, status};
-use crate::Refusal;
 use crate::pool::{
     Disruption, Member, MemberSet, Outage, Reason, ReasonMessage, RefusalMessage, Step, View,
     deleted_claims, is_idle, refuse,
 };
+use crate::{Leadership, Refusal};
 
 impl<'a> MemberSet<'a> for Group<'a> {
     fn view(&self) -> &View<'a> {
@@ -118,6 +118,10 @@ impl<'a> MemberSet<'a> for Group<'a> {
 
     fn leader(&self) -> Option<i32> {
         self.leader_view.as_ref().map(|lead| lead.ordinal)
+    }
+
+    fn leadership(&self) -> Option<Leadership> {
+        status::leadership(self)
     }
 
     fn may_lead(&self, member: &Member<'a>) -> bool {

@@ -7,6 +7,7 @@ use super::Group;
 use super::predicates::{may_change, may_remove};
 use crate::Refusal;
 use crate::planted::planted;
+use crate::plural::counted;
 use crate::pool::{
     Disruption, MemberSet, Reason, Step, error_budget_allows, is_idle, may_create_pods,
 };
@@ -85,9 +86,12 @@ impl Group<'_> {
             );
         }
         let partition = view.base_stage(self.min_replicas()).partition.min(wanted);
-        Step::waits(Reason::SCALING, format!("scaling in to {wanted} pods"))
-            .replicas(pool, wanted)
-            .partition(pool, partition)
+        Step::waits(
+            Reason::SCALING,
+            format!("scaling in to {}", counted(wanted, "pod")),
+        )
+        .replicas(pool, wanted)
+        .partition(pool, partition)
     }
 
     /// Transfers leadership away if needed, then removes the member. Its pod is deleted after the removal commits.

@@ -3,7 +3,11 @@
 use quorate_wire::{MemberState, Suffrage};
 
 use super::{Group, marks};
-use crate::pool::{Member, Outage, ProcessState, Reason, ReasonMessage, unresponsive_members};
+use crate::Leadership;
+use crate::pool::{
+    Member, Outage, ProcessState, Reason, ReasonMessage, is_removed, is_starting,
+    unresponsive_members,
+};
 
 pub(super) fn outage(group: &Group<'_>) -> Option<Outage> {
     let formed = group.is_formed();
@@ -38,6 +42,29 @@ pub(super) fn outage(group: &Group<'_>) -> Option<Outage> {
         summary: "the group has no leader".to_owned(),
         degraded_message: formed.then(|| without_leader(group)),
     })
+}
+
+/// `None` during an election, which is no loss of the quorum: most voters respond and are Ready.
+pub(super) fn leadership(group: &Group<'_>) -> Option<Leadership> {
+    let view = &group.view;
+    if let Some(lead) = &group.leader_view {
+        return Some(Leadership::Elected {
+            pod: view.pod_name(lead.ordinal),
+            term: lead.term,
+        });
+    }
+    let outage = outage(group).filter(|it| it.reason == Reason::NO_LEADER)?;
+    let voters = Vec::from_iter(view.members.values().filter(|it| marks::is_counted(it)));
+    // The restart of a sole member has its own event.
+    if let [sole] = voters[..]
+        && is_starting(view, sole)
+    {
+        return None;
+    }
+    let responding = || voters.iter().filter(|it| it.status.is_some());
+    let may_elect = responding().count() > voters.len() / 2 && responding().any(|it| it.is_ready());
+    let cause = outage.degraded_message.filter(|_| !may_elect);
+    cause.map(Leadership::QuorumLost)
 }
 
 /// Whether missed polls may be all that hides the leader: no member says that it has none.
@@ -99,6 +126,7 @@ fn without_leader(group: &Group<'_>) -> String {
     // These may only be slow, and still complete a quorum. Starting again would discard their data.
     let silent = view.members.values().filter(|member| {
         marks::incarnation(member).is_some()
+            && !is_removed(view, member)
             && !matches!(member.process(), ProcessState::Responding(_))
     });
     let silent: Vec<_> = silent.map(|member| view.pod_name(member.ordinal)).collect();

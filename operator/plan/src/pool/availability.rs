@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use quorate_api::{ConditionType, Status, condition};
 
+use super::claims::get;
 use super::member_set::MemberSet;
 use super::observed_members::Member;
 use super::rollout::{self, START_TIMEOUT};
 use super::step::{Reason, ReasonMessage};
 use super::stuck::has_elapsed;
 use super::view::View;
-use crate::Platform;
+use crate::{INCARNATION, LEFT, Platform};
 
 /// How long a symptom must last while the pods stay Ready, as those of a dead node do for most of a
 /// minute. With a poll before and after it, a failure is reported within 30 s.
@@ -101,10 +102,18 @@ fn is_stuck_terminating(view: &View<'_>, member: &Member<'_>) -> bool {
         && has_elapsed(view, deadline, START_TIMEOUT)
 }
 
+/// Whether a scale-in has taken the member out of the pool. Its pod and its claim may still exist.
+pub(crate) fn is_removed(view: &View<'_>, member: &Member<'_>) -> bool {
+    let has_left = get(member, LEFT).is_some_and(|id| get(member, INCARNATION) == Some(id));
+    let is_beyond_set = view.replicas().is_some_and(|it| member.ordinal >= it);
+    member.ordinal >= view.wanted() && (has_left || is_beyond_set)
+}
+
 /// Names the members that have served and no longer respond. No change in progress explains that.
 pub(crate) fn unresponsive_members(view: &View<'_>) -> Option<ReasonMessage> {
     let members = view.members.values();
-    let lost = members.filter(|member| is_silent(member) || is_stuck_terminating(view, member));
+    let is_missed = |member: &Member<'_>| is_silent(member) && !is_removed(view, member);
+    let lost = members.filter(|member| is_missed(member) || is_stuck_terminating(view, member));
     let lost: Vec<_> = lost.collect();
     let cause = lost.first()?.status_error?;
     let names: Vec<_> = lost.iter().map(|it| view.pod_name(it.ordinal)).collect();
@@ -113,7 +122,7 @@ pub(crate) fn unresponsive_members(view: &View<'_>) -> Option<ReasonMessage> {
 }
 
 /// Whether the member's pod is being created or replaced, and is not overdue.
-pub(super) fn is_starting(view: &View<'_>, member: &Member<'_>) -> bool {
+pub(crate) fn is_starting(view: &View<'_>, member: &Member<'_>) -> bool {
     if member.pod.is_none() {
         return view.set.is_some() || !view.pool.paused;
     }

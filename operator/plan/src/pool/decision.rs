@@ -6,9 +6,9 @@ use std::time::Duration;
 use super::conditions::degraded_event;
 use super::gate::PhaseResult;
 use super::member_set::MemberSet;
-use super::step::SetChange;
+use super::step::{Reason, SetChange};
 use crate::decision::IDLE_REQUEUE_DELAY;
-use crate::{Decision, Health, PoolStage, ShortName, Stage};
+use crate::{Decision, Health, Leadership, PoolStage, ShortName, Stage};
 
 /// The requeue delay while a change is in progress.
 const BUSY_REQUEUE_DELAY: Duration = Duration::from_millis(500);
@@ -26,6 +26,11 @@ pub(crate) fn build_decision<S>(
         .all(|member_set| member_set.outage().is_none());
     let idle = step.busy.is_none() && step.actions.is_empty() && serves;
     let stage = applies.then(|| stage(member_sets, &step.sets));
+    // Pods vanish in a deletion, and a symptom that no probe confirms may be a missed poll.
+    let is_reliable = !step.is_busy_with(Reason::DELETING) && health.unconfirmed.is_none();
+    let leadership = member_sets.iter().find_map(|it| it.leadership());
+    let leadership =
+        leadership.filter(|it| is_reliable || matches!(it, Leadership::Elected { .. }));
     let mut events = step.events;
     events.extend(degraded_event(member_sets, &health));
     Decision {
@@ -38,6 +43,7 @@ pub(crate) fn build_decision<S>(
         health,
         wait_limit: step.wait_limit,
         remaining_work: step.remaining_work,
+        leadership,
         requeue_after: if idle {
             IDLE_REQUEUE_DELAY
         } else {

@@ -21,6 +21,7 @@ use super::rollout;
 use super::step::{Reason, ReasonMessage, RefusalMessage, Step, refuse};
 use super::view::View;
 use super::volumes;
+use crate::plural::counted;
 use crate::{Action, Refusal};
 
 /// A pool of members without a group.
@@ -116,7 +117,7 @@ impl<'a> Independent<'a> {
             let step = Step::attempt(
                 Reason::SCALING,
                 allowed.clone(),
-                format!("scaling out to {wanted} pods"),
+                format!("scaling out to {}", counted(wanted, "pod")),
                 None,
             );
             return match allowed {

@@ -4,6 +4,7 @@
 use super::observed_members::Member;
 use super::step::{Reason, ReasonMessage, RefusalMessage, Step};
 use super::view::View;
+use crate::Leadership;
 
 /// A way to take a member out of service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,6 +79,11 @@ pub trait MemberSet<'a> {
 
     /// The ordinal of the pool's leader, if it has one.
     fn leader(&self) -> Option<i32> {
+        None
+    }
+
+    /// The state of the pool's Raft group, if it forms one and the observation proves it.
+    fn leadership(&self) -> Option<Leadership> {
         None
     }
 

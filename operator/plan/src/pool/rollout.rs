@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use super::availability::is_starting;
 use super::first_revision;
 use super::member_set::{Disruption, MemberSet};
 use super::observed_members::Member;
@@ -248,6 +249,10 @@ fn previous_is_back(member_set: &dyn MemberSet<'_>, ordinal: i32) -> Result<(), 
         let pod = view.pod_name(member.ordinal);
         let wait = |message: String| Err((Refusal::PreviousNotReady, message));
         if member.status.is_none() || !view.is_updated(&member) {
+            // Status requests fail during every restart, so their errors matter only once it is late.
+            if is_starting(view, &member) || !is_overdue(view, &member) {
+                return wait(format!("waiting for {pod} to restart"));
+            }
             return wait(format!(
                 "{pod} has not recovered from its restart: {}",
                 member

@@ -6,7 +6,9 @@ use std::time::Duration;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod, PodCondition};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use quorate_api::{ConditionType, condition};
 
+use super::availability::is_removed;
 use super::observed_members::{Member, waiting_reason};
 use super::step::{Reason, ReasonMessage};
 use super::view::View;
@@ -53,7 +55,7 @@ const TRANSIENT_REASONS: [&str; 4] = [
 
 /// The first cause that keeps a pod from running: container, claim, scheduling, or denied pod creation.
 pub fn reason(view: &View<'_>) -> Option<ReasonMessage> {
-    let mut members = view.members.values();
+    let mut members = view.members.values().filter(|it| !is_removed(view, it));
     let found = members.find_map(|member| {
         let pod = view.pod_name(member.ordinal);
         let container = start_failure(view, member)
@@ -80,9 +82,20 @@ pub fn not_starting(view: &View<'_>, member: &Member<'_>) -> Option<String> {
 
 /// Once reported, a crash holds until the member responds, because a crash-looping container runs between crashes.
 fn start_failure(view: &View<'_>, member: &Member<'_>) -> Option<ReasonMessage> {
-    let is_flapping = member.status.is_none()
-        && view.was_degraded_by(&[Reason::POD_NOT_STARTING, Reason::UPGRADE_STOPPED]);
+    let is_flapping = member.status.is_none() && was_reported_crashing(view, member);
     pod_failure(member.pod?, member.pod_warning, is_flapping, view.now)
+}
+
+/// Another cause, or the crashes of another pod, must not turn a single exit into a crash loop.
+fn was_reported_crashing(view: &View<'_>, member: &Member<'_>) -> bool {
+    let degraded = view
+        .old_status
+        .and_then(|old| condition(&old.conditions, ConditionType::Degraded));
+    let pod = view.pod_name(member.ordinal);
+    view.was_degraded_by(&[Reason::POD_NOT_STARTING, Reason::UPGRADE_STOPPED])
+        && degraded.is_some_and(|it| {
+            it.message.contains(CRASHED) && it.message.split([' ', ':']).any(|word| word == pod)
+        })
 }
 
 /// Why a scheduled pod does not start. With `is_flapping`, an earlier exit of a container counts too.

@@ -13,6 +13,7 @@ use crate::Action;
 use crate::common::memory::MIB;
 use crate::common::owner::spec_version;
 use crate::group::{Group, LeaderView};
+use crate::plural::counted;
 use crate::pool::{MemberSet, ObservedMembers, Pool, Reason, Step, View};
 
 /// A member that cannot evict every key refuses writes while less than 1/N of its memory is free.
@@ -96,7 +97,7 @@ pub(super) fn reshard(resource: &Cache, group: &Group<'_>, before: &Step) -> Ste
         // Usually another part of the spec changed.
         return Step::with_actions(action);
     }
-    let message = format!("assigning the slots to {} shards", wanted.shards);
+    let message = format!("assigning the slots to {}", counted(wanted.shards, "shard"));
     Step::attempt(reason, Ok(()), message, action)
 }
 

@@ -10,6 +10,7 @@ mod canary;
 mod colocation;
 mod conditions;
 mod deleted_claims;
+mod leadership;
 mod old_members;
 mod scenario;
 mod spread;

@@ -323,6 +323,38 @@ fn a_pod_that_cannot_start_is_reported_with_its_reason() {
 }
 
 #[test]
+fn a_member_that_starts_after_one_exit_is_in_no_crash_loop() {
+    // Another pod's crash loop, and another cause on the same pod.
+    for (reported, reason) in [(2, "CrashLoopBackOff"), (1, "FaultInjected")] {
+        let mut killed = Scenario::formed(3);
+        killed.crash_loop(reported);
+        killed.write_status();
+        let status = killed.resource["status"].to_string();
+        let status = status.replace("CrashLoopBackOff", reason);
+        killed = Scenario::formed(3);
+        killed.resource["status"] = serde_json::from_str(&status).unwrap();
+        killed.crash_loop(1);
+        killed.set_terminated(1, json!({ "exitCode": 137, "reason": "Error" }));
+        killed.restart(1);
+        assert_eq!(killed.condition("Degraded").1, "MemberUnavailable");
+    }
+}
+
+#[test]
+fn a_member_that_has_left_is_not_blamed() {
+    for stop in [Scenario::silence, Scenario::crash_loop] {
+        let mut shrinking = Scenario::formed(5);
+        shrinking.resource["spec"]["members"] = json!(3);
+        shrinking.pod_condition(4, "Ready", "", 999_500);
+        stop(&mut shrinking, 4);
+        assert!(shrinking.message("Degraded").contains("demo-rcl-4"));
+        shrinking.leave_configuration(4);
+        shrinking.annotate(4, crate::LEFT, "id-4");
+        assert_eq!(shrinking.condition("Degraded").1, "Healthy");
+    }
+}
+
+#[test]
 fn a_crash_loop_is_reported_once() {
     let ended = json!({ "exitCode": 78, "reason": "Error", "message": "no such key" });
     let text =
