@@ -83,7 +83,7 @@ impl World {
     fn edit_limits(&mut self, _: usize) {
         let [_, user, day] = &mut self.kind.parameters.limits;
         (*user, *day) = (self.rng.u32(1..20), self.rng.u32(1..300));
-        self.kind.rules = self.kind.parameters.rules();
+        self.compile_rules();
         self.counters.add("limits edited");
     }
 

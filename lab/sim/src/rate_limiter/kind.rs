@@ -10,7 +10,7 @@ use quorate_rate_limiter_core::ring::controller::Event as ControllerEvent;
 use quorate_rate_limiter_core::ring::{
     DecideResponse, FEATURE_LEVEL, Machine, ProcessId, Ring, SLOTS, is_replicated_key,
 };
-use quorate_rate_limiter_core::{Action, Algorithm, Descriptor, Micros};
+use quorate_rate_limiter_core::{Action, Algorithm, Descriptor, Micros, Quota, Unit};
 
 use super::admission_state::Admission;
 use super::faults::nemesis;
@@ -40,6 +40,12 @@ impl Kind for RateLimiter {
         "short buckets checked after a change of owner",
         "short window counters checked after a change of owner",
         "limits edited",
+        "hits refunded",
+        "hits charged beyond the limit",
+        "overrides changed",
+        "outdated changes of overrides",
+        "requests under a tenant's override",
+        "requests that carry a limit",
         "slow clusters",
         "checkpoints failed",
         "admitted on a leased share",
@@ -172,6 +178,7 @@ impl Kind for RateLimiter {
         };
         let limiters = Self {
             rules: parameters.rules(),
+            overrides: vec![BTreeMap::new()],
             admission,
             ring: Ring::default(),
             old_rings: Vec::new(),
@@ -438,22 +445,41 @@ impl World {
             .to_string();
         let user = self.rng.u32(..self.kind.parameters.users).to_string();
         let entries = [("tenant", tenant.as_str()), ("user", user.as_str())];
+        let parameters = &self.kind.parameters;
+        // A late refund would look like lost usage in the last step of a seed.
+        let refunds = parameters.refunds
+            && domain == "days"
+            && self.phase == Phase::Faults
+            && self.rng.u8(..4) == 0;
+        let has_limit = parameters.overrides && !refunds && self.rng.u8(..8) == 0;
+        self.counters
+            .add_if("requests that carry a limit", has_limit);
         let descriptor = Descriptor {
             domain,
             entries: &entries,
             cost: if self.rng.u8(..8) == 0 { 2 } else { 1 },
-            action: Action::Consume,
-            limit_override: None,
+            action: if refunds {
+                Action::Refund
+            } else {
+                Action::Consume
+            },
+            limit_override: has_limit
+                .then(|| Quota::new(Algorithm::SlidingLog, self.rng.u32(2..4), Unit::Second)),
         };
         let mut ops = Vec::new();
         self.kind.rules.append_ops(0, &descriptor, &mut ops);
+        self.check_overridden_limit(&tenant, &ops);
         for op in &mut ops {
             let slot = op.shard_key % u64::from(SLOTS);
             op.shard_key -= slot - slot % u64::from(self.kind.parameters.slots);
             let hits = self.kind.requested_hits.entry(op.key).or_default();
-            *hits += u64::from(*hits < op.quota.limit.into());
+            let may_overdraw = self.kind.parameters.overdraft && is_replicated_key(op.key);
+            *hits += u64::from(may_overdraw || *hits < op.quota.limit.into());
         }
-        for op in ops.iter().filter(|op| is_replicated_key(op.key)) {
+        for op in ops
+            .iter()
+            .filter(|op| is_replicated_key(op.key) && !refunds)
+        {
             self.kind.full_restart.ops.insert(op.key, op.clone());
         }
 

@@ -6,10 +6,12 @@ use std::time::Duration;
 use quorate_rate_limiter_core::lease::LeaseRequest;
 use quorate_rate_limiter_core::notification::{Message, Notification};
 use quorate_rate_limiter_core::ring::controller::Event as ControllerEvent;
-use quorate_rate_limiter_core::ring::{DecideRequest, DecideResponse, Ring, SLOTS};
+use quorate_rate_limiter_core::ring::{
+    DecideRequest, DecideResponse, Ring, SLOTS, is_replicated_key,
+};
 use quorate_rate_limiter_core::{
-    CounterOp, Counters, DecisionMode, LEASE_EXPIRY, OnPartition, OpResult, Sharing, Source, Usage,
-    decide_local_fallback,
+    Action, CounterOp, Counters, Decision, DecisionMode, LEASE_EXPIRY, OnPartition, OpResult,
+    Overdraft, Sharing, Source, Usage, decide_local_fallback,
 };
 
 use super::oracle::UsageInFlight;
@@ -84,6 +86,36 @@ impl World {
             &owner,
             Frame::Message(forwarded.encode(), UsageInFlight::new()),
         );
+    }
+
+    /// Sends the second round of a refused request, if its rule has `overdraft`.
+    pub(super) fn charge_overdraft(&mut self, request: &Request, results: &[OpResult]) {
+        // Only the daily rule has it, and no other rule matches its requests.
+        let ([op], [result]) = (request.ops.as_slice(), results) else {
+            return;
+        };
+        if !self.kind.parameters.overdraft {
+            return;
+        }
+        let decision = Decision {
+            is_allowed: result.is_within_limit,
+            results: vec![*result],
+        };
+        let overdraft = Overdraft::of(&self.kind.rules, &request.ops, &decision);
+        assert_eq!(
+            overdraft.is_some(),
+            is_replicated_key(op.key) && op.action == Action::Consume && !decision.is_allowed,
+            "overdraft: the second round of {op:?} after {result:?}"
+        );
+        let at = self.rng.usize(..self.nodes.len());
+        if let Some(overdraft) = overdraft.filter(|_| self.has_joined(at)) {
+            let request = Request {
+                ops: overdraft.forced_ops().to_vec(),
+                begun: self.now(),
+                call: None,
+            };
+            self.after_on(0, at, Event::Request { at, request });
+        }
     }
 
     /// Allocates a number for a forwarded request, and schedules its timeout.

@@ -8,7 +8,7 @@ use quorate_multi_raft_core::metadata::Driver;
 use quorate_rate_limiter_core::notification::Notification;
 use quorate_rate_limiter_core::ring::controller::{Controller, Event as ControllerEvent, Output};
 use quorate_rate_limiter_core::ring::{
-    Command, FORWARD_TIMEOUT, ForwardedRequest, ForwardedResponse, Ring,
+    Command, FORWARD_TIMEOUT, ForwardedRequest, ForwardedResponse, Metadata, Ring,
 };
 
 use super::oracle::UsageInFlight;
@@ -37,6 +37,7 @@ impl MetadataKind for RateLimiter {
                 process.membership.on_member_count(members);
                 // A read follows.
                 process.read_started = clock;
+                process.min_overrides_version = world.kind.overrides.len() - 1;
                 if world
                     .kind
                     .evict_during_read
@@ -54,7 +55,9 @@ impl MetadataKind for RateLimiter {
                     read_started <= process.read_started,
                     "one owner: n-{at} dates its lease after the start of its read"
                 );
-                world.sync(at, &metadata.ring, read_started);
+                let min_version = process.min_overrides_version;
+                world.check_read_overrides(&metadata, min_version);
+                world.sync(at, &metadata, read_started);
             }
             Output::Ring(ring, read_started) => world.on_ring(at, &ring, Some(read_started)),
             Output::ReadFailed => {
@@ -75,7 +78,9 @@ impl MetadataKind for RateLimiter {
 
 impl World {
     /// Applies the ring that a member has read, and tells its controller what to propose.
-    fn sync(&mut self, at: usize, ring: &Ring, read_started: Duration) {
+    fn sync(&mut self, at: usize, metadata: &Metadata, read_started: Duration) {
+        let ring = &metadata.ring;
+        let change = self.draw_override(metadata);
         let clock = self.clock(at);
         let is_slow = clock > read_started + Duration::from_millis(20);
         self.counters.add_if("slow ring reads", is_slow);
@@ -85,7 +90,11 @@ impl World {
         };
         let membership = &mut process.membership;
         let synced = ControllerEvent::Synced {
-            commands: Vec::from_iter(membership.next_command(ring, clock)),
+            commands: membership
+                .next_command(ring, clock)
+                .into_iter()
+                .chain(change)
+                .collect(),
             stable_version: membership.stable_version(clock),
         };
         let is_handed_over = process.handed_over_version == membership.version();
@@ -161,6 +170,9 @@ impl World {
     pub(super) fn on_committed(&mut self, command: &[u8]) {
         let command: Command =
             serde_json::from_slice(command).expect("a committed command decodes");
+        if let Command::Overrides { base, changes, now } = &command {
+            return self.commit_overrides(*base, changes, *now);
+        }
         let (now, version) = (self.now(), self.kind.ring.version);
         let mut processes = self.nodes.iter().flat_map(|node| &node.process);
         let is_known = processes

@@ -12,6 +12,7 @@
 //! | `handover` | the steps of a handover |
 //! | `transfers` | replication, and the bounds on bulk transfers |
 //! | `two_phase` | requests whose counters have several owners |
+//! | `overrides` | tenant overrides, and their checks |
 //! | `faults` | the faults, and which of them can lose usage |
 //! | `oracle` | checks each member's decisions against the usage it knows of |
 //! | `ownership` | checks that a counter has one active owner |
@@ -34,6 +35,7 @@ mod losses;
 mod member;
 mod membership;
 mod oracle;
+mod overrides;
 mod ownership;
 mod parameters;
 mod plan;

@@ -9,7 +9,7 @@ use quorate_rate_limiter_core::ring::{
     ProcessId, Ring, RingChange, is_gossip_key, is_replicated_key,
 };
 use quorate_rate_limiter_core::{
-    Algorithm, CounterOp, Decision, DecisionMode, LEASE_DURATION, LEASE_EXPIRY, Micros,
+    Action, Algorithm, CounterOp, Decision, DecisionMode, LEASE_DURATION, LEASE_EXPIRY, Micros,
     OnPartition, OpResult, Source, Usage,
 };
 
@@ -128,6 +128,15 @@ fn windows(op: &CounterOp) -> (Micros, Micros) {
     let length = op.quota.window.length();
     let drift = length / 100 * DRIFT_PERCENT;
     (length - drift, length + drift)
+}
+
+/// Takes back the latest hits.
+fn refund<'t>(taken: impl DoubleEndedIterator<Item = &'t mut (Time, u32)>, mut hits: u32) {
+    for (_, cost) in taken.rev() {
+        let returned = hits.min(*cost);
+        *cost -= returned;
+        hits -= returned;
+    }
 }
 
 impl Oracle {
@@ -249,6 +258,11 @@ impl Oracle {
                         .decided(id.incarnation, op, result, counters, now);
                 }
             }
+            if op.action != Action::Consume {
+                self.adjust(usage_key, op, counters, now);
+                self.check_remaining((id, members), op, result, 0, now);
+                continue;
+            }
             if op.is_shadow {
                 counters.add_if("over limit in shadow mode", !result.is_within_limit);
                 continue;
@@ -283,6 +297,30 @@ impl Oracle {
                 known.taken.insert(number, taken);
                 known.is_replicated = false;
             }
+        }
+    }
+
+    /// Records a refund or the charge of an overdraft. An owner refuses neither.
+    fn adjust(
+        &mut self,
+        usage_key: (u64, u128),
+        op: &CounterOp,
+        counters: &mut Counters,
+        now: Time,
+    ) {
+        let known = self.known.entry(usage_key).or_default();
+        known.is_replicated = false;
+        if op.action == Action::Refund {
+            counters.add_if("hits refunded", !known.taken.is_empty());
+            refund(known.taken.values_mut(), op.cost);
+            known.taken.retain(|_, (_, cost)| *cost > 0);
+        } else {
+            self.number += 1;
+            known.taken.insert(self.number, (now, op.cost));
+            counters.add_if(
+                "hits charged beyond the limit",
+                known.counted() > op.quota.limit,
+            );
         }
     }
 
@@ -735,6 +773,10 @@ impl Oracle {
             }
             let key = (id.incarnation, op.key, members);
             let taken = self.fallback_usage.entry(key).or_default();
+            if op.action == Action::Refund {
+                refund(taken.iter_mut(), op.cost);
+                continue;
+            }
             taken.push((now, op.cost));
             let (count, limit) = (
                 sum(taken.iter(), now, windows(op).0),

@@ -3,7 +3,7 @@
 
 use fastrand::Rng;
 use quorate_rate_limiter_core::{
-    Algorithm, Effect, OnPartition, Quota, Rule, Rules, Sharing, Unit, Window,
+    Algorithm, Effect, OnPartition, OriginalLimit, Quota, Rule, Rules, Sharing, Unit, Window,
 };
 
 use crate::harness::{DataShape, FaultMix, FaultRates, draw_run_length, draw_size};
@@ -66,6 +66,12 @@ pub struct Parameters {
     pub daily_algorithm: Algorithm,
     /// The algorithm of the short limits per tenant and per pair, which are never edited.
     pub short_algorithm: Algorithm,
+    /// Whether clients refund hits of the daily rule.
+    pub refunds: bool,
+    /// Whether the daily rule has `overdraft`.
+    pub overdraft: bool,
+    /// Whether tenants get limits of their own, and some requests carry a limit.
+    pub overrides: bool,
     /// How long faults last.
     pub faults_for: Time,
     /// The mean time between two faults.
@@ -191,6 +197,10 @@ impl Parameters {
             short_algorithm: *ALGORITHMS
                 .get(rng.usize(..10))
                 .unwrap_or(&Algorithm::SlidingLog),
+            // The oracle does not know when the owner counts the hits of a lease.
+            refunds: sharing == Sharing::Owner && rng.u8(..3) == 0,
+            overdraft: sharing == Sharing::Owner && rng.u8(..3) == 0,
+            overrides: sharing == Sharing::Owner && rng.u8(..3) == 0,
         }
     }
 
@@ -225,7 +235,8 @@ impl Parameters {
             by_network: None,
             effect,
             overdraft: false,
-            original_limit: None,
+            // It keeps the counters' keys when a limit is edited.
+            original_limit: Some(OriginalLimit { limit: 1, burst: 1 }),
             replaces: Vec::new(),
             sharing: self.sharing,
             on_partition: self.on_partition,
@@ -242,7 +253,10 @@ impl Parameters {
                 &["tenant", "user"],
                 Effect::Limit(quota(user)),
             ),
-            rule("day", days, &["tenant"], Effect::Limit(daily)),
+            Rule {
+                overdraft: self.overdraft,
+                ..rule("day", days, &["tenant"], Effect::Limit(daily))
+            },
             Rule {
                 sharing: Sharing::Gossip,
                 ..rule("all", gossip, &["tenant"], Effect::Limit(short))

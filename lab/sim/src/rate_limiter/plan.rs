@@ -43,6 +43,8 @@ impl Target for RateLimiter {
         kind.admission = None;
         kind.parameters.slots = SLOTS;
         kind.parameters.latency = 0;
+        kind.parameters.overdraft = false;
+        kind.parameters.overrides = false;
         kind.parameters.full_disks = false;
         kind.parameters.full_queues = false;
         kind.parameters.transfer_rate = None;
@@ -203,6 +205,7 @@ impl RateLimiter {
 impl World {
     /// Tells a plan's client whether its request is allowed.
     pub(super) fn answer(&mut self, request: &Request, results: &[OpResult]) {
+        self.charge_overdraft(request, results);
         if let Some(id) = request.call {
             self.respond(
                 id,

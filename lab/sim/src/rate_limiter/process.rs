@@ -81,6 +81,8 @@ pub struct Process {
     pub handed_over_version: u64,
     /// When its own latest read of the ring started.
     pub read_started: Duration,
+    /// The committed version of the overrides at that time.
+    pub min_overrides_version: usize,
     /// When the latest successful read started.
     pub last_read: Duration,
     /// The latest ring version that each incarnation has acknowledged to it.
@@ -133,6 +135,7 @@ impl Process {
             handover: None,
             handed_over_version: 0,
             read_started: clock,
+            min_overrides_version: 0,
             last_read: Duration::ZERO,
             ring_acks: BTreeMap::new(),
             is_leaving: false,

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate_rate_limiter_core::admission::Outcome;
+use quorate_rate_limiter_core::overrides::Override;
 use quorate_rate_limiter_core::ring::{ForwardedResponse, Ring};
 use quorate_rate_limiter_core::{CounterOp, Rule, Rules, Usage};
 
@@ -26,6 +27,8 @@ pub struct RateLimiter {
     pub(super) parameters: Parameters,
     pub(super) admission: Option<Admission>,
     pub(super) rules: Rules,
+    /// Each committed version of the overrides, by tenant.
+    pub(super) overrides: Vec<BTreeMap<String, Override>>,
     /// Each rule of a plan, with its limit as the `rate` checker reads it.
     pub(super) plan_limits: Vec<(Rule, serde_json::Value)>,
     /// The committed ring.
@@ -37,7 +40,7 @@ pub struct RateLimiter {
     pub(super) lent_quota: Vec<LentQuota>,
     /// By sender and recipient: when the chunks that were sent so far have left.
     pub(super) link_busy_until: BTreeMap<(usize, usize), Time>,
-    /// By counter: the requests for it, up to its highest limit.
+    /// By counter: the requests for it, up to its highest limit unless it may be overdrawn.
     pub(super) requested_hits: BTreeMap<u128, u64>,
     pub(super) last_number: u64,
     /// When a member last used local fallback.
