@@ -21,6 +21,8 @@ use crate::stale_keys::Key;
 use crate::support::{TargetKind, TargetLimits, Unsupported};
 use crate::{geo_store_reads, replication, source_reads};
 
+/// The whole reply of a Cache of 0.6.0 while another client exports. It has no code of its own.
+const RELEASED_EXPORT_BUSY: &str = "ERR Another client is exporting this member";
 /// What is in flight at once. It bounds the memory that the import takes in the target.
 const MAX_PIPELINE_BYTES: usize = 256 << 10;
 const EXPORT_RETRY_INTERVAL: Duration = Duration::from_millis(500);
@@ -251,7 +253,7 @@ impl Target {
         let mut progress = Progress::new(self.reporter);
         loop {
             match replication::export(self.open(shard).await?, self.reporter).await {
-                Err(error) if error.to_string().contains("Another client is exporting") => {
+                Err(error) if ServerError::of(&error).is_some_and(is_export_busy) => {
                     progress.update(|| "waiting for another client's export of the target".into());
                     tokio::time::sleep(EXPORT_RETRY_INTERVAL).await;
                 }
@@ -285,5 +287,27 @@ impl Target {
             }
         }
         Ok(true)
+    }
+}
+
+/// Whether `SYNC` was refused only because another client's export is running.
+fn is_export_busy(error: &ServerError) -> bool {
+    error.code() == "TRYAGAIN" || error.to_string() == RELEASED_EXPORT_BUSY
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_busy_export_is_recognized_by_its_code_or_the_reply_of_release_0_6() {
+        for (reply, expected) in [
+            ("TRYAGAIN any words", true),
+            ("ERR Another client is exporting this member", true),
+            ("ERR unknown command 'SYNC'", false),
+        ] {
+            let error = Reply::Error(reply.into()).checked().unwrap_err();
+            assert_eq!(ServerError::of(&error).map(is_export_busy), Some(expected));
+        }
     }
 }

@@ -12,7 +12,7 @@ impl Engine {
         let has_begun = self.keyspace.begin_export(&self.served);
         has_begun
             .then_some(())
-            .ok_or("ERR Another client is exporting this member")
+            .ok_or("TRYAGAIN Another client is exporting this member")
     }
 
     /// The next part of the file, of about `max_bytes`.

@@ -235,8 +235,8 @@ fn a_late_report_of_a_removed_replica_is_ignored() {
     assert_eq!(partition.lagging_followers(), [4]);
 }
 
-#[test]
-fn tombstones_stay_while_a_follower_copies_the_log() {
+/// The only in-sync replica of a compacted topic, with small segments and short-lived tombstones.
+fn compacting_leader() -> Partition {
     let mut partition = follower(1);
     let settings = TopicSettings {
         compacts: true,
@@ -245,6 +245,12 @@ fn tombstones_stay_while_a_follower_copies_the_log() {
         ..TopicSettings::default()
     };
     partition.assign(1, &state_with(1, &[1]), 1, &settings);
+    partition
+}
+
+#[test]
+fn tombstones_stay_while_a_follower_copies_the_log() {
+    let mut partition = compacting_leader();
     partition.update_follower(
         0,
         5,
@@ -283,14 +289,7 @@ fn tombstones_stay_while_a_follower_copies_the_log() {
 
 #[test]
 fn a_running_compaction_keeps_tombstones_for_a_follower_that_returns() {
-    let mut partition = follower(1);
-    let settings = TopicSettings {
-        compacts: true,
-        delete_retention: 1,
-        segment_bytes: 100,
-        ..TopicSettings::default()
-    };
-    partition.assign(1, &state_with(1, &[1]), 1, &settings);
+    let mut partition = compacting_leader();
     for (now, batches, returns) in [(10, 10, false), (20, 40, true)] {
         for key in 0..batches {
             let record = NewRecord {

@@ -323,19 +323,15 @@ impl EventDecoder {
             .map_or((bytes, &ConnectType::Plain), |(payload, schema)| {
                 (payload, &schema.declared)
             });
-        let decoded = self.decoder.decode_as(declared, payload, event, schemas);
-        let ignored = decoded.map_err(|error| match error {
-            FormatError::Invalid(error)
-                if is_json && wrapped.is_none() && error.contains("is not a valid") =>
-            {
-                format!(
-                    "{error} (without a schema, the connector's Base64 decimals and numeric times \
-                 cannot be read; take a new snapshot with value.converter.schemas.enable=true)"
-                )
-                .into()
-            }
-            other => other,
-        })?;
+        let hint = if wrapped.is_none() {
+            " (without a schema, the connector's Base64 decimals and numeric times cannot be read; \
+             take a new snapshot with value.converter.schemas.enable=true)"
+        } else {
+            ""
+        };
+        let ignored = self
+            .decoder
+            .decode_as(declared, hint, payload, event, schemas)?;
         self.schema_columns = match wrapped {
             Some((_, schema)) if schema.columns.is_some() => schema.columns.clone(),
             _ if is_json => self.json_columns(payload, event),

@@ -38,11 +38,13 @@ pub fn split_array(bytes: &[u8]) -> Result<Option<Vec<&[u8]>>, String> {
 }
 
 /// Fills the slot of each field that the record has, and returns the first error that it ignored.
-/// Errors quote no text, because they reach the resource's status.
+/// Errors quote no text, because they reach the resource's status. `hint` follows an error in the
+/// data, but not one in the syntax.
 pub(super) fn read_row(
     bytes: &[u8],
     fields: &[Field],
     declared: &ConnectType,
+    hint: &str,
     options: &JsonOptions,
     slots: &mut [Option<Value>],
 ) -> Result<Option<String>, String> {
@@ -66,7 +68,7 @@ pub(super) fn read_row(
     let text = utf8(bytes)?;
     read(text)
         .or_else(|error| read(&escape_control_characters(text).ok_or(error)?))
-        .map_err(|error| error.to_string())
+        .map_err(|error| format!("{error}{}", if error.is_data() { hint } else { "" }))
 }
 
 /// Escapes the raw tabs, line breaks and other control characters in strings, if there are any.

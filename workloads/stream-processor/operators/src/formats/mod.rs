@@ -73,13 +73,15 @@ impl Decoder {
         row: &mut [Value],
         schemas: &Schemas,
     ) -> Result<Option<String>, FormatError> {
-        self.decode_as(&ConnectType::Plain, bytes, row, schemas)
+        self.decode_as(&ConnectType::Plain, "", bytes, row, schemas)
     }
 
-    /// Like [`Self::decode`], for JSON whose type Kafka Connect has declared.
+    /// Like [`Self::decode`], for JSON whose type Kafka Connect has declared. `hint` follows the
+    /// error for a JSON value that does not fit its column.
     fn decode_as(
         &mut self,
         declared: &ConnectType,
+        hint: &str,
         bytes: &[u8],
         row: &mut [Value],
         schemas: &Schemas,
@@ -98,6 +100,7 @@ impl Decoder {
                     bytes,
                     &self.encoding.fields,
                     declared,
+                    hint,
                     options,
                     &mut self.slots,
                 )?

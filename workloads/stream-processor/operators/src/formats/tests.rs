@@ -426,6 +426,7 @@ fn the_json_scanner_agrees_with_the_parser() {
             &record,
             &table.fields,
             &ConnectType::Plain,
+            "",
             &JsonOptions::default(),
             &mut slots,
         );

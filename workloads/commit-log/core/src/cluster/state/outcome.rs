@@ -6,8 +6,8 @@ use quorate_kafka::ErrorCode;
 
 use super::PRODUCER_ID_BLOCK_SIZE;
 
-const PARTITION_LIMIT_ADVICE: &str =
-    "raise spec.limits.partitionsPerBroker, add brokers or delete topics";
+/// The `number` that tells the brokers' limit from other causes of `INVALID_PARTITIONS`.
+const AT_PARTITION_LIMIT: i64 = 1;
 
 quorate_kafka::message! {
     /// The result of a command.
@@ -16,7 +16,7 @@ quorate_kafka::message! {
         error: ErrorCode,
         /// The error message.
         message: Option<String>,
-        /// The first allocated producer id, or the partition's new revision.
+        /// The first allocated producer id, the partition's new revision, or the cause of an error.
         number: i64,
     }
 }
@@ -29,8 +29,7 @@ impl Outcome {
 
     /// Whether it is the result of [`refuse_at_partition_limit`].
     pub fn is_partition_limit(&self) -> bool {
-        let message = self.message.as_ref();
-        message.is_some_and(|it| it.ends_with(PARTITION_LIMIT_ADVICE))
+        self.error == ErrorCode::INVALID_PARTITIONS && self.number == AT_PARTITION_LIMIT
     }
 
     /// Whether a command for one partition gave it a new revision.
@@ -57,6 +56,12 @@ pub fn refuse(error: ErrorCode, reason: String) -> Result<i64, Outcome> {
 
 /// The brokers have no room for the new partitions.
 pub fn refuse_at_partition_limit(max: i32) -> Result<i64, Outcome> {
-    let reason = format!("a broker can host at most {max} partitions: {PARTITION_LIMIT_ADVICE}");
-    refuse(ErrorCode::INVALID_PARTITIONS, reason)
+    let advice = "raise spec.limits.partitionsPerBroker, add brokers or delete topics";
+    Err(Outcome {
+        error: ErrorCode::INVALID_PARTITIONS,
+        message: Some(format!(
+            "a broker can host at most {max} partitions: {advice}"
+        )),
+        number: AT_PARTITION_LIMIT,
+    })
 }
