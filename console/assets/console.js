@@ -34,8 +34,9 @@ function key(node) {
   if (!(node instanceof Element)) return node.nodeName;
   const heading = node.querySelector(":scope:is(section) h2, :scope > summary")?.textContent;
   const row = node.querySelector(":scope > [data-row]")?.getAttribute("data-row");
+  const option = node instanceof HTMLOptionElement ? node.value : "";
   const names = ["id", "name", "aria-label"].map((name) => node.getAttribute(name));
-  return [node.nodeName, node.classList[0], heading, row, ...names].join("|");
+  return [node.nodeName, node.classList[0], heading, row, option, ...names].join("|");
 }
 
 /**

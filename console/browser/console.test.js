@@ -45,6 +45,13 @@ test("the console of `quorate up`", async (t) => {
   const resource = async () => JSON.parse(await up.quorate(["get", "raftcluster/demo", "-o", "json"]));
   const focused = () => page.evaluate(() => document.activeElement.ariaLabel ?? document.activeElement.textContent);
   const closed = () => page.waitForSelector("dialog:not([open])");
+  /** The reason and the message of each event, newest first. */
+  async function events() {
+    const { items } = JSON.parse(await up.quorate(["get", "events", "-o", "json"]));
+    const version = (it) => Number(it.metadata.resourceVersion);
+    return items.sort((a, b) => version(b) - version(a)).map((it) => `${it.type} ${it.reason}: ${it.message}`);
+  }
+  const reported = (pattern) => until(async () => (await events()).some((it) => pattern.test(it)), `the event ${pattern}`);
   async function tabTo(label) {
     for (let presses = 0; (await focused()) !== label; presses++) {
       assert.ok(presses < 60, `Tab never reaches ${label}`);
@@ -58,6 +65,7 @@ test("the console of `quorate up`", async (t) => {
     await page.shows(/demo-rcl-\d/, "#leader");
     await page.check("overview");
     const [leader, term] = [await page.text("#leader"), Number(await page.text("#term"))];
+    const blamed = new Set();
     await page.evaluate(() => (window.wasNotReloaded = true));
     await page.press(`Kill ${leader}`);
     await page.shows("Its role is Leader", "dialog");
@@ -70,7 +78,15 @@ test("the console of `quorate up`", async (t) => {
     const leaders = (await page.rows("Members")).filter(([, , role]) => role === "Leader");
     assert.ok(leaders.length === 1 && leaders[0][0] !== leader, String(leaders));
     await page.check("election");
+    await reported(new RegExp(`^Normal LeaderElected: ${leaders[0][0]} is the leader in term`));
     await page.press("End this fault");
+    await until(async () => {
+      const health = await page.text("#health");
+      blamed.add(health);
+      return health.startsWith("Healthy");
+    }, "the member's return");
+    assert.doesNotMatch([...blamed].join(), /CrashLoopBackOff/);
+    assert.doesNotMatch((await events()).join("\n"), /QuorumLost/);
     await page.shows("3 of 3", "#ready");
     assert.ok(await page.evaluate(() => window.wasNotReloaded));
   });
@@ -84,11 +100,14 @@ test("the console of `quorate up`", async (t) => {
       await page.shows(`${member} was paused`);
     }
     await page.shows("No quorum: 1 of 3 voters respond");
+    await page.shows("QuorumLost", "table[aria-label=Events]");
     for (const left of [1, 0]) {
       await page.press("End this fault");
       await until(async () => (await page.$$(".fault")).length === left, "the end of a fault");
     }
     await page.shows("3 of 3", "#ready");
+    await reported(/so the group has a quorum again$/);
+    await page.shows("Healthy:", "#health");
   });
 
   await t.test("backs up by keyboard alone", async () => {
@@ -111,6 +130,7 @@ test("the console of `quorate up`", async (t) => {
 
   await t.test("restarts through a canary, which is aborted, retried and promoted", async () => {
     await page.goto(link("overview"));
+    const earlier = await events();
     for (const [action, step, result] of [
       ["Restart", "restarts:", "Paused in step"],
       ["Abort", "restarts:", "was rolled back"],
@@ -124,8 +144,14 @@ test("the console of `quorate up`", async (t) => {
       await page.press(label, "dialog");
       await closed();
       await page.shows(result);
-      if (action === "Restart") await page.check("rollout");
+      if (action !== "Restart") continue;
+      const canaries = (await page.rows("Members")).filter((cells) => cells[5].endsWith("Canary"));
+      assert.deepEqual(canaries.map(([name]) => name), ["demo-rcl-2"]);
+      await page.check("rollout");
     }
+    const added = (await events()).filter((it) => !earlier.includes(it)).join("\n");
+    assert.match(added, /waiting for demo-rcl-2 to restart/);
+    assert.doesNotMatch(added, /QuorumLost|has not recovered/);
   });
 
   await t.test("refuses a plan once the resource has changed, and scales by the next one", async () => {
@@ -134,6 +160,11 @@ test("the console of `quorate up`", async (t) => {
     await page.press("Show the plan");
     await page.shows("demo-rcl-4 starts", "dialog");
     await page.check("scale-plan");
+    await page.type("dialog input[name=size]", "0");
+    assert.doesNotMatch(await page.text("dialog"), /demo-rcl-4 starts|Scale demo to/);
+    await page.locator("dialog input[name=size]").fill("5");
+    await page.press("Show the plan");
+    await page.shows("demo-rcl-4 starts", "dialog");
     await up.quorate(["apply", "-f", "-"], { input: MANIFESTS[1].replace("backup: {", "backup: {keep: 3, ") });
     await page.press("Scale demo to 5");
     await page.shows("has changed since this plan was made", "dialog");
@@ -146,11 +177,22 @@ test("the console of `quorate up`", async (t) => {
   await t.test("keeps logs as text, masks Secrets, and keeps input and focus during updates", async () => {
     await page.goto(link("logs?pod=demo-rcl-0"));
     await page.type("input[name=q]", "planted");
-    appendFileSync(join(up.env.QUORATE_STATE_DIR, "logs/default/demo-rcl-0.log"), `planted ${MARKUP} ${PASSWORD}\n`);
+    const log = (text) => appendFileSync(join(up.env.QUORATE_STATE_DIR, "logs/default/demo-rcl-0.log"), text);
+    log(`${"filler\n".repeat(100)}planted ${MARKUP} ${PASSWORD}\n`);
     await page.shows(`planted ${MARKUP} REDACTED`);
     assert.equal(await page.$("main :is(img, b)"), null);
     assert.equal(await page.evaluate(() => document.activeElement.value), "planted");
     await page.check("logs");
+
+    await page.$eval(".log pre", (it) => it.scrollTo(0, 0));
+    const read = await page.text(".log pre");
+    log(`${"filler\n".repeat(300)}newest\n`);
+    await page.refreshed();
+    assert.equal(await page.text(".log pre"), read, "a log that is scrolled up stays");
+    await page.$eval(".log pre", (it) => it.scrollTo(0, it.scrollHeight));
+    await page.shows("newest", ".log pre");
+    await page.goto(link("logs?pod=demo-rcl-0&q=PLANTED"));
+    assert.equal(await page.text(".log pre"), `planted ${MARKUP} REDACTED\n`);
     await page.goto(link(`logs?pod=demo-rcl-0&q=${PASSWORD.slice(0, 9)}`));
     await page.shows("No match in the last 5,000 lines.");
     for (const tab of ["events", "spec"]) {
@@ -227,6 +269,9 @@ test("the list of resources", async (t) => {
     await page.follow("Filter");
     assert.equal((await page.rows("Resources")).length, 10);
     await page.check("resources");
+    await page.goBack();
+    await page.shows("51–52 of 52");
+    assert.equal(await page.$eval("input[name=q]", (it) => it.value), "");
   });
 
   await t.test("shows a lost connection, and heals when `up` returns", async () => {

@@ -148,6 +148,11 @@ function extend(page) {
     }, `"${expected}"`),
     rows: (label) => page.$$eval(`table[aria-label="${label}"] tbody tr`, (rows) =>
       rows.map((row) => [...row.cells].map((cell) => cell.textContent.trim()))),
+    /** Waits until the page shows a response that was requested after this call. */
+    async refreshed() {
+      // The second request follows the first one's update.
+      for (let requests = 0; requests < 2; requests++) await page.waitForRequest(page.url());
+    },
     follow: (label) => Promise.all([page.waitForNavigation(), press(label)]),
     /** Checks the page in both colour schemes, and saves screenshots if SCREENSHOTS names a folder. */
     async check(name, { errors = false } = {}) {

@@ -158,10 +158,12 @@ test("the view of each kind", async (t) => {
       ["zset", "ZADD zset 1.5 a", ["a", "1.5"]],
       ["stream", "XADD stream 1-1 item book", ["1-1", "itembook"]],
     ];
+    // Each is also a pattern, which does not match it.
+    const names = ["cart[42]", String.raw`App\Models\User:1`];
     const socket = connect(6379, (await up.quorate(["get", "pod", "sessions-che-0", "-o", "jsonpath={.status.podIP}"])).trim());
     const { data } = JSON.parse(await up.quorate(["get", "secret", "sessions-che-auth", "-o", "json"]));
     const login = `AUTH ${atob(data.password)}`;
-    socket.write([login, "SELECT 2", ...values.map(([, command]) => command), "EXPIRE set 9000", "QUIT", ""].join("\r\n"));
+    socket.write([login, "SELECT 2", ...values.map(([, command]) => command), "EXPIRE set 9000", ...names.map((name) => `SET '${name}' "a\\r\\nb"`), "QUIT", ""].join("\r\n"));
     await socket.toArray();
     for (const [type, , element] of values) {
       await page.goto(up.link("caches", "sessions", `keys?db=2&match=${type}`));
@@ -170,6 +172,13 @@ test("the view of each kind", async (t) => {
       assert.deepEqual(await page.rows("Elements"), [element]);
     }
     await page.check("cache-value");
+    for (const name of names) {
+      await page.goto(up.link("caches", "sessions", `keys?db=2&match=${encodeURIComponent(name)}`));
+      assert.deepEqual((await page.rows("Keys")).map(([key]) => key), [name]);
+      await page.shows("1 key on this page");
+    }
+    await page.follow(names[1]);
+    assert.equal(await page.text("pre[aria-label=Value]"), "a\\r\nb");
   });
 
   await task("CommitLog", "follows a group's lag to a record that its schema decodes", async () => {
@@ -229,6 +238,24 @@ test("the view of each kind", async (t) => {
     await page.check("commit-log-reset");
     await page.press("Reset offsets of billing", "dialog");
     await row("Lag", ([, partition, committed]) => partition === "1" && committed === "0");
+
+    await open("commitlog", "records?topic=absent");
+    await page.shows("there is no topic absent", ".error");
+    const path = String.raw`{"path":"C:\\tmp"}`;
+    await send("commitlog", "POST", [produce(path, "long ".repeat(50))]);
+    await page.select("select[name=topic]", "orders");
+    await page.follow("Show");
+    await page.click("tbody tr summary");
+    await send("commitlog", "POST", [produce("later", "other ".repeat(50))]);
+    await row("Records", (cells) => cells[3] === "later");
+    assert.deepEqual(await page.$$eval("tr:has(details[open])", (rows) => rows.map((it) => it.cells[3].textContent)), [path]);
+
+    const group = "g".repeat(240);
+    await send("commitlog", "POST", [[`/groups/${group}/poll`, { topics: ["orders"], waitMs: 0 }]]);
+    await open("commitlog", `groups?group=${group}`);
+    await page.shows(`Reset offsets of ${group}`);
+    assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= window.innerWidth), "a long name widens the page");
+    await page.check("commit-log-long-name");
   });
 
   await task("GeoStore", "shows a conflict, and a region that falls behind", async () => {
@@ -315,6 +342,11 @@ test("the view of each kind", async (t) => {
     await act("Resume cleanup", "Resume schedule cleanup");
     await row("Schedules", ([, , , next]) => next.includes("UTC in "));
     await page.check("job-queue-schedules");
+
+    const retried = (await up.quorate(["jobs", "submit", "--detach", "--retries", "1", "--", "sh", "-c", "printf failed; false"])).trim();
+    await open("jobqueue", `jobs?job=${retried}`);
+    await page.shows("── Attempt 1 ──\nfailed\n── Attempt 2 ──\nfailed", "pre[aria-label=Log]");
+    await page.check("job-queue-attempts");
   });
 
   await task("RateLimiter", "finds the most limited key, and a service's limit", async () => {
@@ -349,6 +381,16 @@ test("the view of each kind", async (t) => {
     await row("Revisions", ([, , , , changes]) => changes === "env");
     assert.doesNotMatch(await page.content(), /-greeting/);
     await page.check("web-app-revisions");
+    await page.press("Restart WebApp demo");
+    await page.shows("A rollout replaces every pod.", "dialog");
+    await page.press("Close", "dialog");
+    await page.press("Scale WebApp demo");
+    await page.locator("dialog input[name=size]").fill("0");
+    await page.press("Show the plan");
+    await page.shows(/the application stops serving.*The application gets 0 pods/s, "dialog");
+    assert.equal(await page.$("dialog .good"), null);
+    await page.check("web-app-scale-plan");
+    await page.press("Close", "dialog");
     await page.follow("Uses");
     await row("Used resources", ([kind, name, health]) => kind === "Cache" && name === "sessions" && health === "Healthy");
     await page.check("web-app-uses");

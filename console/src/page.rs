@@ -138,6 +138,13 @@ impl Page {
         self.statuses.get_or_init(read).await
     }
 
+    /// Why the user may not ask the members, whose silence then means nothing. `None` also if
+    /// this page has not read their statuses.
+    pub fn members_refusal(&self) -> Option<&ReadFailure> {
+        let (_, failures) = self.statuses.get()?;
+        failures.iter().find(|it| it.is_forbidden())
+    }
+
     /// A change of the spec may change credentials and ports, so it starts a new cache.
     fn cache_owner(&self) -> String {
         let metadata = &self.resource()["metadata"];

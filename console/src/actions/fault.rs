@@ -123,7 +123,7 @@ impl MemberFault {
                 @if ready.is_empty() && unready.is_empty() {
                     "It is the only member, so the service stops."
                 } @else {
-                    (ready.len()) " of the other " (ready.len() + unready.len()) " members are ready."
+                    "Other members that are ready: " (ready.len()) " of " (ready.len() + unready.len()) "."
                 }
             }
             @if !unready.is_empty() {

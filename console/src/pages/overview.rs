@@ -38,6 +38,7 @@ pub(super) async fn render(page: &Page) -> Result<Html> {
         let recent = events.iter().rev().take(RECENT_EVENTS);
         events::table().rows(recent.map(|event| events::row(event, &redactor)))
     });
+    let may_ask = page.members_refusal().is_none();
     let faults = actions::active_faults(page).await;
     Ok(html! {
         (lost_quorum(rows).unwrap_or_default())
@@ -45,7 +46,7 @@ pub(super) async fn render(page: &Page) -> Result<Html> {
         (health(page, &redactor))
         (alerts)
         (faults)
-        (figures(page, rows))
+        (figures(page, rows, may_ask))
         (rollout(page, rows, &redactor))
         (traffic)
         (vital_figures(page, rows))
@@ -118,9 +119,12 @@ fn lost_quorum(rows: &[MemberRow]) -> Option<Html> {
     }))
 }
 
-fn figures(page: &Page, rows: &[MemberRow]) -> Html {
+fn figures(page: &Page, rows: &[MemberRow], may_ask: bool) -> Html {
     let status = &page.resource()["status"];
-    let ready = rows.iter().filter(|row| row.ready && row.reachable).count();
+    let ready = rows
+        .iter()
+        .filter(|row| members::is_ready(row, may_ask))
+        .count();
     let mut figures = vec![(
         "Members ready",
         html! { span #ready { (ready) " of " (rows.len()) } },

@@ -66,6 +66,12 @@ pub(crate) async fn tab(page: &Page, path: &str) -> Document {
     };
     let content = timeout(RENDER_TIMEOUT, (current.render)(page)).await;
     let content = content.unwrap_or_else(|_| Err(anyhow!("no response within {RENDER_TIMEOUT:?}")));
+    // A kind's view would show the members as down, and their group without a leader.
+    let is_own = COMMON.iter().all(|tab| tab.path != path);
+    let content = match page.members_refusal().filter(|_| is_own) {
+        Some(refusal) => Err(anyhow!("could not read {refusal}")),
+        None => content,
+    };
     let content = match content {
         Ok(content) => content,
         Err(error) => {

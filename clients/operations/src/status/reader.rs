@@ -11,12 +11,20 @@ use serde::Serialize;
 /// How many members are read at once.
 pub const MAX_CONCURRENT_READS: usize = 32;
 const MAX_NAMED_SOURCES: usize = 4;
+const MISSING_PERMISSION: &str = "missing permission: ";
 
 /// The sources that could not be read for one cause.
 #[derive(Debug, Serialize)]
 pub struct ReadFailure {
     sources: Vec<String>,
     cause: String,
+}
+
+impl ReadFailure {
+    /// Whether the user lacks a permission. That says nothing about the health of the sources.
+    pub fn is_forbidden(&self) -> bool {
+        self.cause.contains(MISSING_PERMISSION)
+    }
 }
 
 impl std::fmt::Display for ReadFailure {
@@ -91,7 +99,7 @@ impl<'a> Reader<'a> {
     pub fn record_error(&self, source: &str, error: &anyhow::Error) {
         let mut cause = format!("{error:#}");
         // The API server's own words name the object, so equal refusals would not be grouped.
-        if let Some(start) = cause.find("missing permission: ")
+        if let Some(start) = cause.find(MISSING_PERMISSION)
             && let Some(length) = cause[start..].find(" (")
         {
             cause.truncate(start + length);

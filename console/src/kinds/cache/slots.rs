@@ -8,7 +8,7 @@ use serde::Deserialize;
 use super::keyspace::is_standalone;
 use crate::kinds::shared::members::Replies;
 use crate::page::Page;
-use crate::widgets::format::{bytes, count};
+use crate::widgets::format::{bytes, count, counted};
 use crate::widgets::{Table, Tone, badge, empty, notice};
 
 const SLOTS: u32 = 16_384;
@@ -63,7 +63,7 @@ pub(super) async fn render(page: &Page, rows: &[MemberRow]) -> Result<Html> {
     })?;
     Ok(html! {
         @if map.misplaced_slots > 0 {
-            (notice(Tone::Info, format!("Resharding: {} slots have yet to move.", count(map.misplaced_slots))))
+            (notice(Tone::Info, format!("Resharding: {} still to move.", counted(map.misplaced_slots, "slot"))))
         }
         (strip(&map.shards))
         (table)

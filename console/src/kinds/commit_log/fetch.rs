@@ -7,6 +7,7 @@ use serde::Deserialize;
 use super::api::{self, Topic};
 use crate::kinds::shared::data::Payload;
 use crate::page::Page;
+use crate::widgets::format::counted;
 
 /// A broker serves four record reads at a time, to all clients together.
 pub const MAX_CONCURRENT_READS: usize = 2;
@@ -76,8 +77,12 @@ pub async fn read_from_leader(
 ) -> Result<PartitionRecords> {
     let total = topic.partitions.len();
     let partition = topic.partitions.get(index);
-    let partition =
-        partition.with_context(|| format!("the topic has {total} partitions, numbered from 0"))?;
+    let partition = partition.with_context(|| {
+        format!(
+            "the topic has {}, numbered from 0",
+            counted(total, "partition")
+        )
+    })?;
     let leader = partition.leader;
     let leader = leader.with_context(|| format!("partition {index} has no leader"))?;
     let from = from.map_or(String::new(), |offset| format!("&from={offset}"));

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use futures::{StreamExt, stream};
 use jiff::Timestamp;
 use maud::{Html, html};
@@ -15,7 +15,8 @@ use crate::kinds::shared::data::{Payload, expandable, preview};
 use crate::page::Page;
 use crate::widgets::format::{bytes, count, counted};
 use crate::widgets::{
-    PAGE_SIZE, Table, Tone, card, empty, filter_form, notice, or_error, pager, text_field,
+    PAGE_SIZE, Table, Tone, card, empty, filter_form, notice, or_error, pager, select_field,
+    text_field,
 };
 
 /// Without a partition, the newest records come from this many of those that have any.
@@ -26,22 +27,24 @@ const SEARCH_REFRESH_INTERVAL: Duration = Duration::from_secs(3600);
 pub(super) async fn render(page: &Page) -> Result<Html> {
     page.refresh_every(Duration::from_secs(2));
     let params = &page.params;
-    let name = match params.get("topic") {
-        Some(name) => name.to_owned(),
-        None => match api::topics(page).await?.into_iter().next() {
-            Some(first) => first.name,
-            None => return Ok(card("Records", empty("There are no topics."))),
-        },
+    let topics = api::topics(page).await?;
+    let names = Vec::from_iter(topics.iter().map(|it| it.name.as_str()));
+    let Some(name) = params.get("topic").or(names.first().copied()) else {
+        return Ok(card("Records", empty("There are no topics.")));
     };
     let fields = html! {
-        (text_field("Topic", "topic", Some(&name)))
+        (select_field("Topic", "topic", Some(name), names.iter().map(|it| (*it, *it))))
         (text_field("Partition", "partition", params.get("partition")))
         (text_field("From offset", "from", params.get("from")))
         (text_field("Since (2h, or UTC time)", "since", params.get("since")))
         (text_field("Contains", "contains", params.get("contains")))
     };
     let content = async {
-        let topic = Topic::read(page, &name).await?;
+        ensure!(
+            names.contains(&name),
+            "there is no topic {name}; choose one from the list"
+        );
+        let topic = Topic::read(page, name).await?;
         if params.get("since").or(params.get("contains")).is_some() {
             return search_results(page, topic).await;
         }
@@ -67,14 +70,14 @@ async fn search_results(page: &Page, topic: Topic) -> Result<Html> {
             (found.remaining > 0).then(|| link(&found.cursor)),
         ),
     ];
-    let summary = format!("{} offsets are not searched yet", count(found.remaining));
+    let summary = format!("{} not searched yet", counted(found.remaining, "offset"));
     Ok(html! {
         p.muted {
             "Found " (found.records.len()) " in " (counted(found.scanned, "record")) ", oldest first. "
             @if found.remaining == 0 { "The search has reached the end." }
         }
         @if found.incomplete > 0 {
-            (notice(Tone::Warn, format!("{} records are too large or damaged to be searched whole.", found.incomplete)))
+            (notice(Tone::Warn, format!("Too large or damaged to be searched whole: {}.", counted(found.incomplete, "record"))))
         }
         @if !found.records.is_empty() {
             (table(found.records.iter().map(|(index, record)| (*index, record))))

@@ -14,6 +14,7 @@ use super::fetch::{Record, read_from_leader};
 use super::time;
 use crate::page::Page;
 use crate::widgets::PAGE_SIZE;
+use crate::widgets::format::counted;
 
 const TIME_BUDGET: Duration = Duration::from_secs(3);
 /// The merge holds a response of each partition.
@@ -148,7 +149,8 @@ async fn start_positions(page: &Page, topic: &mut Topic) -> Result<Positions> {
         Some(index) => {
             ensure!(
                 index < total,
-                "the topic has {total} partitions, numbered from 0"
+                "the topic has {}, numbered from 0",
+                counted(total, "partition")
             );
             vec![index]
         }

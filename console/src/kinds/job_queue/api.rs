@@ -12,6 +12,7 @@ use quorate_operations::status::fields::{items, text};
 use serde_json::Value;
 
 use crate::page::{Page, status_of};
+use crate::widgets::format::counted;
 use crate::widgets::{PAGE_SIZE, Tone, notice, pager};
 
 pub struct Api<'a> {
@@ -90,7 +91,10 @@ impl<'a> Api<'a> {
             ("Newest", params.get("before").map(|_| link(""))),
             ("Older", oldest.map(|item| link(&item["id"].to_string()))),
         ];
-        let summary = format!("{} {collection} on this page", items.len());
+        let summary = format!(
+            "{} on this page",
+            counted(items.len(), collection.trim_end_matches('s'))
+        );
         Ok((items, pager(collection, &summary, &links)))
     }
 }

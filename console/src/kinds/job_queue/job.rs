@@ -8,6 +8,7 @@ use quorate_operations::status::fields::{items, text};
 use serde_json::Value;
 
 use super::api::Api;
+use super::log_frames::merge_frames;
 use super::run_actions::Run;
 use super::state::{elapsed, state_badge, time, waits};
 use crate::page::Page;
@@ -133,8 +134,8 @@ async fn tenant_redactor(page: &Page, tenant: &Value) -> Result<Redactor> {
 
 async fn log(page: &Page, api: &Api<'_>, job: &Value) -> Result<Html> {
     let id = job["id"].to_string();
-    let log = api.bytes(&format!("jobs/{id}/logs")).await?;
-    let log = String::from_utf8_lossy(&log);
+    let frames = api.bytes(&format!("jobs/{id}/logs?format=frames")).await?;
+    let log = merge_frames(&frames)?;
     let redactor = page.redactor().await;
     let tenant_redactor = tenant_redactor(page, &job["tenant"]).await;
     let mut is_cut = false;

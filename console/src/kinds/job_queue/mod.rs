@@ -3,6 +3,7 @@
 mod api;
 mod job;
 mod jobs;
+mod log_frames;
 mod run_actions;
 mod schedule_actions;
 mod schedules;

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use super::{KindVitals, Sources, sum};
-use crate::status::format::count;
+use crate::status::format::counted;
 
 const MAX_NAMED_GROUPS: usize = 3;
 
@@ -47,7 +47,7 @@ fn consumer_lag(sources: &Sources<'_>) -> Option<String> {
     let mut lags = Vec::from_iter(lags);
     lags.sort_by_key(|(_, lag)| Reverse(*lag));
     let named = lags.iter().take(MAX_NAMED_GROUPS);
-    let named = named.map(|(group, lag)| format!("{} records in group {group}", count(lag)));
+    let named = named.map(|(group, lag)| format!("{} in group {group}", counted(lag, "record")));
     let mut figures = Vec::from_iter(named).join(", ");
     if lags.is_empty() {
         figures += "no committed offsets";

@@ -1,7 +1,7 @@
 //! The vital figures of a GeoStore: its size, and the updates that await replication.
 
 use super::{KindVitals, Sources};
-use crate::status::format::{bytes, count};
+use crate::status::format::{bytes, counted};
 
 pub(super) const VITALS: KindVitals = KindVitals {
     kind: "GeoStore",
@@ -14,10 +14,10 @@ fn data(sources: &Sources<'_>) -> Option<String> {
     let (keys, _) = sources.max("quorate_geo_store_keys")?;
     let (tombstones, _) = sources.max("quorate_geo_store_tombstones")?;
     Some(format!(
-        "at most {} ({name}), {} keys and {} tombstones on a member",
+        "at most {} ({name}), {} and {} on a member",
         bytes(size),
-        count(keys),
-        count(tombstones)
+        counted(keys, "key"),
+        counted(tombstones, "tombstone")
     ))
 }
 

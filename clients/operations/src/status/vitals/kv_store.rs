@@ -2,8 +2,8 @@
 
 use quorate_wire::kv_store::KvStoreMemberStatus;
 
-use super::{GROUP_FREE_BYTES, KindVitals, Sources};
-use crate::status::format::count;
+use super::{GROUP_FREE_BYTES, KindVitals, Sources, sum};
+use crate::status::format::{count, counted};
 use crate::status::members::leader;
 
 pub(super) const VITALS: KindVitals = KindVitals {
@@ -25,9 +25,10 @@ fn ranges(sources: &Sources<'_>) -> Option<String> {
 }
 
 fn eventual(sources: &Sources<'_>) -> Option<String> {
+    let total = |metric: &str, noun: &str| Some(counted(sum(&sources.samples(metric))?, noun));
     Some(format!(
-        "{} pending writes and {} hints on all members",
-        sources.total("quorate_kv_store_pending_writes")?,
-        sources.total("quorate_kv_store_hints")?
+        "{} and {} on all members",
+        total("quorate_kv_store_pending_writes", "pending write")?,
+        total("quorate_kv_store_hints", "hint")?
     ))
 }

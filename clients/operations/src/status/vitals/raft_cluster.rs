@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{GROUP_FREE_BYTES, KindVitals, Sources};
-use crate::status::format::{bytes, count};
+use crate::status::format::{bytes, counted};
 
 pub(super) const VITALS: KindVitals = KindVitals {
     kind: "RaftCluster",
@@ -16,9 +16,9 @@ fn store(sources: &Sources<'_>) -> Option<String> {
     let (revision, _) = sources.max("quorate_raft_cluster_revision")?;
     let (leases, _) = sources.max("quorate_raft_cluster_leases")?;
     Some(format!(
-        "at most {} ({name}), revision {revision}, {} leases",
+        "at most {} ({name}), revision {revision}, {}",
         bytes(size),
-        count(leases)
+        counted(leases, "lease")
     ))
 }
 
