@@ -101,7 +101,9 @@ pub(super) fn draw(kind: &dyn AnyKind, user: &mut User, rng: &mut Rng) {
     if has_tokens(kind) {
         user.set("tenants", json!([{ "name": "shop" }]));
     }
-    if rng.bool() || user.settings == [Password] {
+    // While a Cache is converted, its staging pod must not make it accept anonymous clients.
+    let only_converts = user.settings == [Persistence, Mode, Mode];
+    if rng.bool() || user.settings == [Password] || only_converts && rng.bool() {
         user.set("tls", json!({ "issuer": "Operator" }));
         user.set("auth", auth(kind, 0));
     } else {

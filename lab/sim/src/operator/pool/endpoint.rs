@@ -34,12 +34,13 @@ impl<'a> Endpoint<'a> {
         else {
             return Self::client(pod.file("QUORATE_CA_FILE"), None);
         };
-        let allows = pod.has_flag("--tls-mode=allow");
+        let mode = pod.variable("QUORATE_TLS_MODE");
+        let allows = mode == Some("allow");
         Endpoint {
             certificate: files.get("tls.crt").map(String::as_str),
             trusted: files.get("ca.crt").map_or("", String::as_str),
             dials_tls: !allows,
-            accepts_plaintext: allows || pod.has_flag("--tls-mode=prefer"),
+            accepts_plaintext: allows || mode == Some("prefer"),
         }
     }
 
