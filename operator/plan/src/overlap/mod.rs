@@ -32,7 +32,7 @@ use members::ServingMember;
 pub use report::OverlapReport;
 use report::Phase;
 pub(crate) use state::State;
-pub(crate) use upstream::Upstream;
+pub(crate) use upstream::{CONNECTIONS_VARIABLE, Upstream};
 
 /// What one reconcile does about the overlap.
 pub struct OverlapStep {
@@ -253,15 +253,9 @@ impl<'a> Rotation<'a> {
         // A missed poll does not take back what was reported.
         let was_reported = self.status.uses.contains(&used);
         let is_current = |member: &ServingMember<'_>| {
-            let args = member
-                .pod
-                .containers
-                .iter()
-                .flat_map(|it| it.args.iter().flatten());
-            let args: Vec<_> = args.collect();
             let mounts =
                 |name: &String| mount::projected_secrets(member.pod).any(|it| it.name == *name);
-            pool.flags.iter().all(|flag| args.contains(&flag))
+            upstream::has_connections_of(member.pod, &pool.program.environment)
                 && upstream.ca_secret.as_ref().is_none_or(mounts)
                 && (was_reported || state.upstream.is_none() || !member.lags(state.revision))
         };

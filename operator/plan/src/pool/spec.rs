@@ -255,7 +255,7 @@ pub struct Pool {
     pub(crate) drained_from: Option<i32>,
     /// What they run.
     pub program: Program,
-    /// Kind-specific flags, for settings that the previous release's image must refuse rather than ignore.
+    /// Flags, only for settings that the previous release's image must refuse rather than ignore.
     pub(crate) flags: Vec<String>,
     /// Kind-specific mounts, parents first.
     pub(crate) mounts: Vec<Mount>,

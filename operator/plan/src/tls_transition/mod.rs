@@ -24,4 +24,4 @@ pub(crate) use decide::{HOLD_TLS_PHASE, Transition};
 pub use secrets::admin_secret_name;
 pub(crate) use secrets::{bundle, volume};
 pub use state::TlsState;
-pub(crate) use state::{apply, clients_use_tls, restore};
+pub(crate) use state::{MODE_VARIABLE, apply, clients_use_tls, restore};

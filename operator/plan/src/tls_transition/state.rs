@@ -12,6 +12,9 @@ use crate::{Audience, Pool};
 /// The volume with the certificate.
 pub(super) const VOLUME: &str = "tls";
 
+/// The mode of the peer and admin ports. Each phase has its own pod template, so it is not a key.
+pub(crate) const MODE_VARIABLE: &str = "QUORATE_TLS_MODE";
+
 /// Annotation of a StatefulSet: a copy of `status.tls`, where the spec does not imply it.
 const RECORD: &str = "quorate.dev/tls";
 
@@ -357,7 +360,7 @@ pub(crate) fn apply(mut pools: Vec<Pool>, status: Option<&Status>) -> Vec<Pool> 
     for pool in &mut pools {
         let is_client = pool.credentials.runs_user_code;
         if state.accepts_both() && state.peers_accept_plaintext() && !is_client {
-            pool.flags.push(format!("--tls-mode={mode}"));
+            pool.program.environment.push((MODE_VARIABLE, mode.into()));
         }
         if let Some(mode) = state
             .client_mode()

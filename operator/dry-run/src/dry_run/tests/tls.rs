@@ -73,7 +73,7 @@ fn each_phase_goes_through_the_canary_steps() {
 fn old_members_are_upgraded_first() {
     let (status, state) = without_certificates("0.6.0");
     assert!(status.to_string().contains("update spec.image"), "{status}");
-    assert!(!has_flag(&state, "tls-mode") && !has_flag(&state, "QUORATE_TLS_DIR"));
+    assert!(!has_flag(&state, "tls-mode") && !has_flag(&state, "QUORATE_TLS_"));
 
     for clients in ["Plaintext", "Tls"] {
         let spec = json!({ "image": "new", "version": "0.7.0", "tls": { "clients": clients } });

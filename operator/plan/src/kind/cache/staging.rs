@@ -53,9 +53,11 @@ impl UploadStatus {
 
 /// The staging pod's pool. It has the members' image, certificates, placement and storage class.
 pub(super) fn pool_for(members: &Pool) -> Pool {
+    let variables = members.program.environment.iter();
+    let tls_mode = variables.filter(|(name, _)| *name == crate::tls_transition::MODE_VARIABLE);
     let program = Program {
         ports: vec![Port::HEALTH, Port::BUS],
-        environment: Vec::new(),
+        environment: tls_mode.cloned().collect(),
         secrets: Vec::new(),
         config: "staging: true\n".into(),
         live_file: None,

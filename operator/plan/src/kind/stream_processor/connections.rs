@@ -1,6 +1,6 @@
 //! Binds Secrets to brokers and schema registries.
 //!
-//! The bindings are a flag of the pod, so they change together with its mounts. A reloaded file
+//! The bindings are a variable of the pod, so they change together with its mounts. A reloaded file
 //! could send a Secret that is still mounted to the servers of a newer spec.
 
 use quorate_api::UsedResource;
@@ -15,7 +15,7 @@ use super::{access, commit_log};
 use crate::binding::generated_user;
 use crate::common::check::{ValidationErrors, is_dns_subdomain};
 use crate::common::endpoint::locate;
-use crate::overlap::Upstream;
+use crate::overlap::{CONNECTIONS_VARIABLE, Upstream};
 use crate::pool::{Mount, MountSource, Pool, SecretKey};
 use crate::{Env, Owner, TokenSecret};
 
@@ -104,7 +104,7 @@ impl Bindings {
             let connections = json!(self.connections).to_string();
             pool.program
                 .environment
-                .push(("QUORATE_CONNECTIONS", connections));
+                .push((CONNECTIONS_VARIABLE, connections));
         }
         pool.upstream.clone_from(&self.upstream);
         pool.mounts.extend_from_slice(&self.mounts);

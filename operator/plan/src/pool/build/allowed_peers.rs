@@ -1,5 +1,4 @@
-//! Builds the file of certificate names that open the members' peer and admin ports. Members reload it. Its path is in an
-//! environment variable, because older images refuse an unknown configuration key.
+//! Builds the file of certificate names that open the members' peer and admin ports. Members reload it.
 
 use std::collections::BTreeSet;
 

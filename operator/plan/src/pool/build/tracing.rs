@@ -1,4 +1,4 @@
-//! Turns `spec.tracing` into the standard `OTEL_*` variables, which older images ignore.
+//! Turns `spec.tracing` into the standard `OTEL_*` variables.
 
 use k8s_openapi::api::core::v1::{
     EnvVar, EnvVarSource, KeyToPath, PodSpec, SecretKeySelector, SecretVolumeSource, Volume,
