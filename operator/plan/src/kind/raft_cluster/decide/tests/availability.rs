@@ -111,6 +111,43 @@ fn a_sole_member_is_down_in_an_upgrade_only_if_its_new_pod_fails() {
     assert_eq!(exported(&mut sole).0, Availability::Down);
 }
 
+/// Replaces the pod of a member by one that was created `age` seconds ago, and does not respond yet.
+fn replace(scenario: &mut Scenario, ordinal: i32, age: i64) {
+    scenario.start(ordinal, age);
+    scenario.unready(ordinal);
+    scenario.silence(ordinal);
+}
+
+#[test]
+fn the_planned_restart_of_a_sole_member_is_degraded_only_once_it_is_overdue() {
+    let mut sole = Scenario::formed(1);
+    sole.write_status();
+    sole.outdate([]);
+    replace(&mut sole, 0, 5);
+    assert_eq!(reasons(&sole), ["Upgrading", "Healthy"]);
+    persist(&mut sole);
+    assert_eq!(reasons(&sole), ["Upgrading", "Healthy"]);
+    sole.start(0, 700);
+    assert_eq!(sole.condition("Degraded").0, "True");
+
+    let mut deleted = Scenario::formed(1);
+    deleted.write_status();
+    replace(&mut deleted, 0, 5);
+    assert_eq!(reasons(&deleted), ["NoLeader"; 2]);
+}
+
+#[test]
+fn an_upgrade_does_not_explain_the_lost_quorum_of_three_members() {
+    let mut upgrade = ready();
+    upgrade.outdate([0, 1]);
+    upgrade.set_partition(2);
+    replace(&mut upgrade, 2, 5);
+    replace(&mut upgrade, 1, 5);
+    upgrade.serve(0, false);
+    upgrade.lose_leader();
+    assert_eq!(upgrade.condition("Degraded").1, "NoLeader");
+}
+
 #[test]
 fn a_lost_quorum_is_an_outage_with_that_cause() {
     let mut lost = ready();
