@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::conditions::degraded_event;
 use super::gate::PhaseResult;
 use super::member_set::MemberSet;
+use super::planned_restart::explains_outage;
 use super::step::{Reason, SetChange};
 use crate::decision::IDLE_REQUEUE_DELAY;
 use crate::{Decision, Health, Leadership, PoolStage, ShortName, Stage};
@@ -26,11 +27,13 @@ pub(crate) fn build_decision<S>(
         .all(|member_set| member_set.outage().is_none());
     let idle = step.busy.is_none() && step.actions.is_empty() && serves;
     let stage = applies.then(|| stage(member_sets, &step.sets));
-    // Pods vanish in a deletion, and a symptom that no probe confirms may be a missed poll.
-    let is_reliable = !step.is_busy_with(Reason::DELETING) && health.unconfirmed.is_none();
+    // A loss is not reported if it is intended, or if it may be only a missed poll.
+    let reports_loss = !step.is_busy_with(Reason::DELETING)
+        && !explains_outage(member_sets, &step)
+        && health.unconfirmed.is_none();
     let leadership = member_sets.iter().find_map(|it| it.leadership());
     let leadership =
-        leadership.filter(|it| is_reliable || matches!(it, Leadership::Elected { .. }));
+        leadership.filter(|it| reports_loss || matches!(it, Leadership::Elected { .. }));
     let mut events = step.events;
     events.extend(degraded_event(member_sets, &health));
     Decision {
