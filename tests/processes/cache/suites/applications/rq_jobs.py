@@ -12,7 +12,8 @@ import rq
 
 def main() -> None:
     url = os.environ["URL"]
-    queue = rq.Queue(connection=redis.from_url(url))
+    # redis-py's default of 5 s would cut the blocking read of a result short.
+    queue = rq.Queue(connection=redis.from_url(url, socket_timeout=70))
     failing = queue.enqueue(operator.truediv, 1, 0, retry=rq.Retry(max=2))
     squares = [queue.enqueue(operator.mul, number, number) for number in range(20)]
     last = queue.enqueue(operator.add, 1, 2, depends_on=squares)
