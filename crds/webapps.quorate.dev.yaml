@@ -655,8 +655,8 @@ spec:
                   minRequests:
                     default: 200
                     description: >-
-                      With fewer requests to the new pods, an analysis is inconclusive and the
-                      rollout pauses.
+                      With fewer requests to the new pods, a canary pauses, and a blue-green rollout
+                      is rolled back.
                     format: int32
                     maximum: 1000000.0
                     minimum: 0.0

@@ -150,10 +150,72 @@ groups:
       name: demo
       namespace: default
       objective: latency
+  - alert: QuorateDown
+    expr: |-
+      max by (resource) (quorate_operator_resource_availability{resource="Cache default/demo",state="Down"}
+      or (ALERTS{kind="Cache",name="demo",namespace="default",alertstate="firing",alertname="QuorateDown"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{resource="Cache default/demo"}[10m])
+        unless on(resource) quorate_operator_resource_availability{resource="Cache default/demo"}))
+    for: 30s
+    labels:
+      kind: Cache
+      name: demo
+      namespace: default
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateDown.md
+      summary: "{{ $labels.resource }}: no pod is ready to serve clients{{ range printf \"max by (reason) (quorate_operator_resource_availability{resource='%s',reason!='',state='Down'})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
+  - alert: QuorateDataReset
+    expr: |-
+      max by (resource) (quorate_operator_resource_data_reset{resource="Cache default/demo"}
+      or (ALERTS{kind="Cache",name="demo",namespace="default",alertstate="firing",alertname="QuorateDataReset"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{resource="Cache default/demo"}[10m])
+        unless on(resource) quorate_operator_resource_availability{resource="Cache default/demo"}))
+    for: 30s
+    labels:
+      kind: Cache
+      name: demo
+      namespace: default
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateDataReset.md
+      summary: "{{ $labels.resource }}: stored data was lost. Restore a backup, or accept the loss{{ range printf \"max by (reason) (quorate_operator_resource_data_reset{resource='%s',reason!=''})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
+  - alert: QuorateDegraded
+    expr: |-
+      max by (resource) (quorate_operator_resource_condition{resource="Cache default/demo",type="Degraded",status="True",reason!~"DataReset|RolledBack"}
+      or (ALERTS{kind="Cache",name="demo",namespace="default",alertstate="firing",alertname="QuorateDegraded"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{resource="Cache default/demo"}[10m])
+        unless on(resource) quorate_operator_resource_availability{resource="Cache default/demo"}))
+    for: 15m
+    labels:
+      kind: Cache
+      name: demo
+      namespace: default
+      severity: ticket
+    annotations:
+      runbook: docs/runbooks/QuorateDegraded.md
+      summary: "{{ $labels.resource }}: it has been Degraded for 15 minutes{{ range printf \"max by (reason) (quorate_operator_resource_condition{resource='%s',reason!='',type='Degraded',status='True',reason!~'DataReset|RolledBack'})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
+  - alert: QuorateRolloutAsks
+    expr: |-
+      max by (resource) (quorate_operator_rollout_asks{resource="Cache default/demo"}
+      or (ALERTS{kind="Cache",name="demo",namespace="default",alertstate="firing",alertname="QuorateRolloutAsks"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{resource="Cache default/demo"}[10m])
+        unless on(resource) quorate_operator_resource_availability{resource="Cache default/demo"}))
+    for: 1m
+    labels:
+      kind: Cache
+      name: demo
+      namespace: default
+      severity: ticket
+    annotations:
+      runbook: docs/runbooks/QuorateRolloutAsks.md
+      summary: "{{ $labels.resource }}: a rollout is paused, inconclusive or rolled back, and needs a decision{{ range printf \"max by (reason) (quorate_operator_rollout_asks{resource='%s',reason!=''})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
   - alert: QuorateUnseen
     expr: |-
       absent(quorate_build_info{namespace="default",pod=~"demo-che-[0-9]+"})
       unless on() last_over_time(quorate_operator_resource_availability{resource="Cache default/demo",state=~"Starting|Restarting|Stopped"}[2m])
+      unless on() (max_over_time(ALERTS{kind="Cache",name="demo",namespace="default",alertstate="firing",alertname="QuorateDown"}[2m])
+        unless on() ALERTS{kind="Cache",name="demo",namespace="default",alertstate="firing",alertname="QuorateDown"})
     for: 5m
     labels:
       kind: Cache
@@ -223,6 +285,8 @@ groups:
     expr: |-
       max by (pod) (increase(quorate_cache_refused_connections_total{namespace="default",pod=~"demo-che-[0-9]+"}[5m])) > 0
       unless on() last_over_time(quorate_operator_resource_availability{resource="Cache default/demo",state=~"Starting|Restarting|Stopped"}[2m])
+      unless on() (max_over_time(ALERTS{kind="Cache",name="demo",namespace="default",alertstate="firing",alertname="QuorateDown"}[2m])
+        unless on() ALERTS{kind="Cache",name="demo",namespace="default",alertstate="firing",alertname="QuorateDown"})
     for: 5m
     labels:
       kind: Cache
@@ -237,6 +301,8 @@ groups:
     expr: |-
       min by (pod) (quorate_group_free_bytes{namespace="default",pod=~"demo-che-[0-9]+"}) < 174483046
       unless on() last_over_time(quorate_operator_resource_availability{resource="Cache default/demo",state=~"Starting|Restarting|Stopped"}[2m])
+      unless on() (max_over_time(ALERTS{kind="Cache",name="demo",namespace="default",alertstate="firing",alertname="QuorateDown"}[2m])
+        unless on() ALERTS{kind="Cache",name="demo",namespace="default",alertstate="firing",alertname="QuorateDown"})
     for: 1m
     labels:
       kind: Cache
@@ -261,66 +327,6 @@ groups:
     annotations:
       runbook: docs/runbooks/QuorateDiskFills.md
       summary: "Cache default/demo: the volume of {{ $labels.pod }} is predicted to fill up within four days"
-  - alert: QuorateDown
-    expr: |-
-      max by (resource) (quorate_operator_resource_availability{resource="Cache default/demo",state="Down"}
-      or (ALERTS{kind="Cache",name="demo",namespace="default",alertstate="firing",alertname="QuorateDown"}
-        and on(resource) last_over_time(quorate_operator_resource_availability{resource="Cache default/demo"}[10m])
-        unless on(resource) quorate_operator_resource_availability{resource="Cache default/demo"}))
-    for: 30s
-    labels:
-      kind: Cache
-      name: demo
-      namespace: default
-      severity: page
-    annotations:
-      runbook: docs/runbooks/QuorateDown.md
-      summary: "{{ $labels.resource }}: no pod is ready to serve clients{{ range printf \"max by (reason) (quorate_operator_resource_availability{resource='%s',reason!='',state='Down'})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
-  - alert: QuorateDataReset
-    expr: |-
-      max by (resource) (quorate_operator_resource_data_reset{resource="Cache default/demo"}
-      or (ALERTS{kind="Cache",name="demo",namespace="default",alertstate="firing",alertname="QuorateDataReset"}
-        and on(resource) last_over_time(quorate_operator_resource_availability{resource="Cache default/demo"}[10m])
-        unless on(resource) quorate_operator_resource_availability{resource="Cache default/demo"}))
-    for: 30s
-    labels:
-      kind: Cache
-      name: demo
-      namespace: default
-      severity: page
-    annotations:
-      runbook: docs/runbooks/QuorateDataReset.md
-      summary: "{{ $labels.resource }}: stored data was lost. Restore a backup, or accept the loss{{ range printf \"max by (reason) (quorate_operator_resource_data_reset{resource='%s',reason!=''})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
-  - alert: QuorateDegraded
-    expr: |-
-      max by (resource) (quorate_operator_resource_condition{resource="Cache default/demo",type="Degraded",status="True",reason!~"DataReset|RolledBack"}
-      or (ALERTS{kind="Cache",name="demo",namespace="default",alertstate="firing",alertname="QuorateDegraded"}
-        and on(resource) last_over_time(quorate_operator_resource_availability{resource="Cache default/demo"}[10m])
-        unless on(resource) quorate_operator_resource_availability{resource="Cache default/demo"}))
-    for: 15m
-    labels:
-      kind: Cache
-      name: demo
-      namespace: default
-      severity: ticket
-    annotations:
-      runbook: docs/runbooks/QuorateDegraded.md
-      summary: "{{ $labels.resource }}: it has been Degraded for 15 minutes{{ range printf \"max by (reason) (quorate_operator_resource_condition{resource='%s',reason!='',type='Degraded',status='True',reason!~'DataReset|RolledBack'})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
-  - alert: QuorateRolloutAsks
-    expr: |-
-      max by (resource) (quorate_operator_rollout_asks{resource="Cache default/demo"}
-      or (ALERTS{kind="Cache",name="demo",namespace="default",alertstate="firing",alertname="QuorateRolloutAsks"}
-        and on(resource) last_over_time(quorate_operator_resource_availability{resource="Cache default/demo"}[10m])
-        unless on(resource) quorate_operator_resource_availability{resource="Cache default/demo"}))
-    for: 1m
-    labels:
-      kind: Cache
-      name: demo
-      namespace: default
-      severity: ticket
-    annotations:
-      runbook: docs/runbooks/QuorateRolloutAsks.md
-      summary: "{{ $labels.resource }}: a rollout is paused, inconclusive or rolled back, and needs a decision{{ range printf \"max by (reason) (quorate_operator_rollout_asks{resource='%s',reason!=''})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
   - alert: QuorateRequestsFail
     expr: |-
       ((quorate:failures:ratio1h{class="command",kind="Cache",name="demo",namespace="default",objective="availability"} > 0.0144

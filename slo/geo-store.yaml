@@ -350,10 +350,72 @@ groups:
       name: demo
       namespace: default
       objective: compliance
+  - alert: QuorateDown
+    expr: |-
+      max by (resource) (quorate_operator_resource_availability{resource="GeoStore default/demo",state="Down"}
+      or (ALERTS{kind="GeoStore",name="demo",namespace="default",alertstate="firing",alertname="QuorateDown"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{resource="GeoStore default/demo"}[10m])
+        unless on(resource) quorate_operator_resource_availability{resource="GeoStore default/demo"}))
+    for: 30s
+    labels:
+      kind: GeoStore
+      name: demo
+      namespace: default
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateDown.md
+      summary: "{{ $labels.resource }}: no pod is ready to serve clients{{ range printf \"max by (reason) (quorate_operator_resource_availability{resource='%s',reason!='',state='Down'})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
+  - alert: QuorateDataReset
+    expr: |-
+      max by (resource) (quorate_operator_resource_data_reset{resource="GeoStore default/demo"}
+      or (ALERTS{kind="GeoStore",name="demo",namespace="default",alertstate="firing",alertname="QuorateDataReset"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{resource="GeoStore default/demo"}[10m])
+        unless on(resource) quorate_operator_resource_availability{resource="GeoStore default/demo"}))
+    for: 30s
+    labels:
+      kind: GeoStore
+      name: demo
+      namespace: default
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateDataReset.md
+      summary: "{{ $labels.resource }}: stored data was lost. Restore a backup, or accept the loss{{ range printf \"max by (reason) (quorate_operator_resource_data_reset{resource='%s',reason!=''})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
+  - alert: QuorateDegraded
+    expr: |-
+      max by (resource) (quorate_operator_resource_condition{resource="GeoStore default/demo",type="Degraded",status="True",reason!~"DataReset|RolledBack"}
+      or (ALERTS{kind="GeoStore",name="demo",namespace="default",alertstate="firing",alertname="QuorateDegraded"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{resource="GeoStore default/demo"}[10m])
+        unless on(resource) quorate_operator_resource_availability{resource="GeoStore default/demo"}))
+    for: 15m
+    labels:
+      kind: GeoStore
+      name: demo
+      namespace: default
+      severity: ticket
+    annotations:
+      runbook: docs/runbooks/QuorateDegraded.md
+      summary: "{{ $labels.resource }}: it has been Degraded for 15 minutes{{ range printf \"max by (reason) (quorate_operator_resource_condition{resource='%s',reason!='',type='Degraded',status='True',reason!~'DataReset|RolledBack'})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
+  - alert: QuorateRolloutAsks
+    expr: |-
+      max by (resource) (quorate_operator_rollout_asks{resource="GeoStore default/demo"}
+      or (ALERTS{kind="GeoStore",name="demo",namespace="default",alertstate="firing",alertname="QuorateRolloutAsks"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{resource="GeoStore default/demo"}[10m])
+        unless on(resource) quorate_operator_resource_availability{resource="GeoStore default/demo"}))
+    for: 1m
+    labels:
+      kind: GeoStore
+      name: demo
+      namespace: default
+      severity: ticket
+    annotations:
+      runbook: docs/runbooks/QuorateRolloutAsks.md
+      summary: "{{ $labels.resource }}: a rollout is paused, inconclusive or rolled back, and needs a decision{{ range printf \"max by (reason) (quorate_operator_rollout_asks{resource='%s',reason!=''})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
   - alert: QuorateUnseen
     expr: |-
       absent(quorate_build_info{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+"})
       unless on() last_over_time(quorate_operator_resource_availability{resource="GeoStore default/demo",state=~"Starting|Restarting|Stopped"}[2m])
+      unless on() (max_over_time(ALERTS{kind="GeoStore",name="demo",namespace="default",alertstate="firing",alertname="QuorateDown"}[2m])
+        unless on() ALERTS{kind="GeoStore",name="demo",namespace="default",alertstate="firing",alertname="QuorateDown"})
     for: 5m
     labels:
       kind: GeoStore
@@ -424,6 +486,8 @@ groups:
     expr: |-
       max by (pod) (quorate_refusing{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+",cause="connection-limit"}) > 0
       unless on() last_over_time(quorate_operator_resource_availability{resource="GeoStore default/demo",state=~"Starting|Restarting|Stopped"}[2m])
+      unless on() (max_over_time(ALERTS{kind="GeoStore",name="demo",namespace="default",alertstate="firing",alertname="QuorateDown"}[2m])
+        unless on() ALERTS{kind="GeoStore",name="demo",namespace="default",alertstate="firing",alertname="QuorateDown"})
     for: 5m
     labels:
       kind: GeoStore
@@ -452,6 +516,8 @@ groups:
     expr: |-
       min by (pod) (quorate_geo_store_free_bytes{namespace="default",pod=~"demo(-geo-eu|-geo-us|-geo-ap)-[0-9]+"}) < 603979776
       unless on() last_over_time(quorate_operator_resource_availability{resource="GeoStore default/demo",state=~"Starting|Restarting|Stopped"}[2m])
+      unless on() (max_over_time(ALERTS{kind="GeoStore",name="demo",namespace="default",alertstate="firing",alertname="QuorateDown"}[2m])
+        unless on() ALERTS{kind="GeoStore",name="demo",namespace="default",alertstate="firing",alertname="QuorateDown"})
     for: 1m
     labels:
       kind: GeoStore
@@ -476,66 +542,6 @@ groups:
     annotations:
       runbook: docs/runbooks/QuorateDiskFills.md
       summary: "GeoStore default/demo: the volume of {{ $labels.pod }} is predicted to fill up within four days"
-  - alert: QuorateDown
-    expr: |-
-      max by (resource) (quorate_operator_resource_availability{resource="GeoStore default/demo",state="Down"}
-      or (ALERTS{kind="GeoStore",name="demo",namespace="default",alertstate="firing",alertname="QuorateDown"}
-        and on(resource) last_over_time(quorate_operator_resource_availability{resource="GeoStore default/demo"}[10m])
-        unless on(resource) quorate_operator_resource_availability{resource="GeoStore default/demo"}))
-    for: 30s
-    labels:
-      kind: GeoStore
-      name: demo
-      namespace: default
-      severity: page
-    annotations:
-      runbook: docs/runbooks/QuorateDown.md
-      summary: "{{ $labels.resource }}: no pod is ready to serve clients{{ range printf \"max by (reason) (quorate_operator_resource_availability{resource='%s',reason!='',state='Down'})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
-  - alert: QuorateDataReset
-    expr: |-
-      max by (resource) (quorate_operator_resource_data_reset{resource="GeoStore default/demo"}
-      or (ALERTS{kind="GeoStore",name="demo",namespace="default",alertstate="firing",alertname="QuorateDataReset"}
-        and on(resource) last_over_time(quorate_operator_resource_availability{resource="GeoStore default/demo"}[10m])
-        unless on(resource) quorate_operator_resource_availability{resource="GeoStore default/demo"}))
-    for: 30s
-    labels:
-      kind: GeoStore
-      name: demo
-      namespace: default
-      severity: page
-    annotations:
-      runbook: docs/runbooks/QuorateDataReset.md
-      summary: "{{ $labels.resource }}: stored data was lost. Restore a backup, or accept the loss{{ range printf \"max by (reason) (quorate_operator_resource_data_reset{resource='%s',reason!=''})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
-  - alert: QuorateDegraded
-    expr: |-
-      max by (resource) (quorate_operator_resource_condition{resource="GeoStore default/demo",type="Degraded",status="True",reason!~"DataReset|RolledBack"}
-      or (ALERTS{kind="GeoStore",name="demo",namespace="default",alertstate="firing",alertname="QuorateDegraded"}
-        and on(resource) last_over_time(quorate_operator_resource_availability{resource="GeoStore default/demo"}[10m])
-        unless on(resource) quorate_operator_resource_availability{resource="GeoStore default/demo"}))
-    for: 15m
-    labels:
-      kind: GeoStore
-      name: demo
-      namespace: default
-      severity: ticket
-    annotations:
-      runbook: docs/runbooks/QuorateDegraded.md
-      summary: "{{ $labels.resource }}: it has been Degraded for 15 minutes{{ range printf \"max by (reason) (quorate_operator_resource_condition{resource='%s',reason!='',type='Degraded',status='True',reason!~'DataReset|RolledBack'})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
-  - alert: QuorateRolloutAsks
-    expr: |-
-      max by (resource) (quorate_operator_rollout_asks{resource="GeoStore default/demo"}
-      or (ALERTS{kind="GeoStore",name="demo",namespace="default",alertstate="firing",alertname="QuorateRolloutAsks"}
-        and on(resource) last_over_time(quorate_operator_resource_availability{resource="GeoStore default/demo"}[10m])
-        unless on(resource) quorate_operator_resource_availability{resource="GeoStore default/demo"}))
-    for: 1m
-    labels:
-      kind: GeoStore
-      name: demo
-      namespace: default
-      severity: ticket
-    annotations:
-      runbook: docs/runbooks/QuorateRolloutAsks.md
-      summary: "{{ $labels.resource }}: a rollout is paused, inconclusive or rolled back, and needs a decision{{ range printf \"max by (reason) (quorate_operator_rollout_asks{resource='%s',reason!=''})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
   - alert: QuorateRequestsFail
     expr: |-
       ((quorate:failures:ratio1h{class="read",kind="GeoStore",name="demo",namespace="default",objective="availability"} > 0.0144

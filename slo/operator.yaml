@@ -3,32 +3,6 @@ groups:
 - name: Operator quorate-system/quorate-operator, hours
   interval: 30s
   rules:
-  - alert: QuorateOperatorGone
-    expr: >-
-      absent(quorate_operator_is_leader{namespace="quorate-system",pod=~"quorate-operator-.+"} > 0)
-    for: 5m
-    labels:
-      kind: Operator
-      name: quorate-operator
-      namespace: quorate-system
-      resource: Operator quorate-system/quorate-operator
-      severity: ticket
-    annotations:
-      runbook: docs/runbooks/QuorateOperatorGone.md
-      summary: "Operator quorate-system/quorate-operator: no operator holds the leader lease. Resources keep serving but are not repaired, scaled or upgraded"
-  - alert: QuorateOperatorFails
-    expr: >-
-      sum(increase(quorate_operator_reconcile_duration_seconds_count{namespace="quorate-system",pod=~"quorate-operator-.+",result=~"denied|foreign|refused|unavailable"}[5m])) > 0
-    for: 15m
-    labels:
-      kind: Operator
-      name: quorate-operator
-      namespace: quorate-system
-      resource: Operator quorate-system/quorate-operator
-      severity: ticket
-    annotations:
-      runbook: docs/runbooks/QuorateOperatorFails.md
-      summary: "Operator quorate-system/quorate-operator: reconciles have been failing for 15 minutes. Check the operator's log and the resources' conditions"
   - alert: QuorateDown
     expr: |-
       max by (resource) (quorate_operator_resource_availability{namespace="quorate-system",pod=~"quorate-operator-.+",state="Down"}
@@ -93,3 +67,29 @@ groups:
     annotations:
       runbook: docs/runbooks/QuorateRolloutAsks.md
       summary: "{{ $labels.resource }}: a rollout is paused, inconclusive or rolled back, and needs a decision{{ range printf \"max by (reason) (quorate_operator_rollout_asks{resource='%s',reason!=''})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
+  - alert: QuorateOperatorGone
+    expr: >-
+      absent(quorate_operator_is_leader{namespace="quorate-system",pod=~"quorate-operator-.+"} > 0)
+    for: 5m
+    labels:
+      kind: Operator
+      name: quorate-operator
+      namespace: quorate-system
+      resource: Operator quorate-system/quorate-operator
+      severity: ticket
+    annotations:
+      runbook: docs/runbooks/QuorateOperatorGone.md
+      summary: "Operator quorate-system/quorate-operator: no operator holds the leader lease. Resources keep serving but are not repaired, scaled or upgraded"
+  - alert: QuorateOperatorFails
+    expr: >-
+      sum(increase(quorate_operator_reconcile_duration_seconds_count{namespace="quorate-system",pod=~"quorate-operator-.+",result=~"denied|foreign|refused|unavailable"}[5m])) > 0
+    for: 15m
+    labels:
+      kind: Operator
+      name: quorate-operator
+      namespace: quorate-system
+      resource: Operator quorate-system/quorate-operator
+      severity: ticket
+    annotations:
+      runbook: docs/runbooks/QuorateOperatorFails.md
+      summary: "Operator quorate-system/quorate-operator: reconciles have been failing for 15 minutes. Check the operator's log and the resources' conditions"

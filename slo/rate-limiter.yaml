@@ -150,10 +150,72 @@ groups:
       name: demo
       namespace: default
       objective: latency
+  - alert: QuorateDown
+    expr: |-
+      max by (resource) (quorate_operator_resource_availability{resource="RateLimiter default/demo",state="Down"}
+      or (ALERTS{kind="RateLimiter",name="demo",namespace="default",alertstate="firing",alertname="QuorateDown"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{resource="RateLimiter default/demo"}[10m])
+        unless on(resource) quorate_operator_resource_availability{resource="RateLimiter default/demo"}))
+    for: 30s
+    labels:
+      kind: RateLimiter
+      name: demo
+      namespace: default
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateDown.md
+      summary: "{{ $labels.resource }}: no pod is ready to serve clients{{ range printf \"max by (reason) (quorate_operator_resource_availability{resource='%s',reason!='',state='Down'})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
+  - alert: QuorateDataReset
+    expr: |-
+      max by (resource) (quorate_operator_resource_data_reset{resource="RateLimiter default/demo"}
+      or (ALERTS{kind="RateLimiter",name="demo",namespace="default",alertstate="firing",alertname="QuorateDataReset"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{resource="RateLimiter default/demo"}[10m])
+        unless on(resource) quorate_operator_resource_availability{resource="RateLimiter default/demo"}))
+    for: 30s
+    labels:
+      kind: RateLimiter
+      name: demo
+      namespace: default
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateDataReset.md
+      summary: "{{ $labels.resource }}: stored data was lost. Restore a backup, or accept the loss{{ range printf \"max by (reason) (quorate_operator_resource_data_reset{resource='%s',reason!=''})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
+  - alert: QuorateDegraded
+    expr: |-
+      max by (resource) (quorate_operator_resource_condition{resource="RateLimiter default/demo",type="Degraded",status="True",reason!~"DataReset|RolledBack"}
+      or (ALERTS{kind="RateLimiter",name="demo",namespace="default",alertstate="firing",alertname="QuorateDegraded"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{resource="RateLimiter default/demo"}[10m])
+        unless on(resource) quorate_operator_resource_availability{resource="RateLimiter default/demo"}))
+    for: 15m
+    labels:
+      kind: RateLimiter
+      name: demo
+      namespace: default
+      severity: ticket
+    annotations:
+      runbook: docs/runbooks/QuorateDegraded.md
+      summary: "{{ $labels.resource }}: it has been Degraded for 15 minutes{{ range printf \"max by (reason) (quorate_operator_resource_condition{resource='%s',reason!='',type='Degraded',status='True',reason!~'DataReset|RolledBack'})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
+  - alert: QuorateRolloutAsks
+    expr: |-
+      max by (resource) (quorate_operator_rollout_asks{resource="RateLimiter default/demo"}
+      or (ALERTS{kind="RateLimiter",name="demo",namespace="default",alertstate="firing",alertname="QuorateRolloutAsks"}
+        and on(resource) last_over_time(quorate_operator_resource_availability{resource="RateLimiter default/demo"}[10m])
+        unless on(resource) quorate_operator_resource_availability{resource="RateLimiter default/demo"}))
+    for: 1m
+    labels:
+      kind: RateLimiter
+      name: demo
+      namespace: default
+      severity: ticket
+    annotations:
+      runbook: docs/runbooks/QuorateRolloutAsks.md
+      summary: "{{ $labels.resource }}: a rollout is paused, inconclusive or rolled back, and needs a decision{{ range printf \"max by (reason) (quorate_operator_rollout_asks{resource='%s',reason!=''})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
   - alert: QuorateUnseen
     expr: |-
       absent(quorate_build_info{namespace="default",pod=~"demo-rlm-[0-9]+"})
       unless on() last_over_time(quorate_operator_resource_availability{resource="RateLimiter default/demo",state=~"Starting|Restarting|Stopped"}[2m])
+      unless on() (max_over_time(ALERTS{kind="RateLimiter",name="demo",namespace="default",alertstate="firing",alertname="QuorateDown"}[2m])
+        unless on() ALERTS{kind="RateLimiter",name="demo",namespace="default",alertstate="firing",alertname="QuorateDown"})
     for: 5m
     labels:
       kind: RateLimiter
@@ -223,6 +285,8 @@ groups:
     expr: |-
       max by (pod) (quorate_refusing{namespace="default",pod=~"demo-rlm-[0-9]+",cause="connection-limit"}) > 0
       unless on() last_over_time(quorate_operator_resource_availability{resource="RateLimiter default/demo",state=~"Starting|Restarting|Stopped"}[2m])
+      unless on() (max_over_time(ALERTS{kind="RateLimiter",name="demo",namespace="default",alertstate="firing",alertname="QuorateDown"}[2m])
+        unless on() ALERTS{kind="RateLimiter",name="demo",namespace="default",alertstate="firing",alertname="QuorateDown"})
     for: 5m
     labels:
       kind: RateLimiter
@@ -237,6 +301,8 @@ groups:
     expr: |-
       min by (pod) (quorate_group_free_bytes{namespace="default",pod=~"demo-rlm-[0-9]+"}) < 120795955
       unless on() last_over_time(quorate_operator_resource_availability{resource="RateLimiter default/demo",state=~"Starting|Restarting|Stopped"}[2m])
+      unless on() (max_over_time(ALERTS{kind="RateLimiter",name="demo",namespace="default",alertstate="firing",alertname="QuorateDown"}[2m])
+        unless on() ALERTS{kind="RateLimiter",name="demo",namespace="default",alertstate="firing",alertname="QuorateDown"})
     for: 1m
     labels:
       kind: RateLimiter
@@ -261,66 +327,6 @@ groups:
     annotations:
       runbook: docs/runbooks/QuorateDiskFills.md
       summary: "RateLimiter default/demo: the volume of {{ $labels.pod }} is predicted to fill up within four days"
-  - alert: QuorateDown
-    expr: |-
-      max by (resource) (quorate_operator_resource_availability{resource="RateLimiter default/demo",state="Down"}
-      or (ALERTS{kind="RateLimiter",name="demo",namespace="default",alertstate="firing",alertname="QuorateDown"}
-        and on(resource) last_over_time(quorate_operator_resource_availability{resource="RateLimiter default/demo"}[10m])
-        unless on(resource) quorate_operator_resource_availability{resource="RateLimiter default/demo"}))
-    for: 30s
-    labels:
-      kind: RateLimiter
-      name: demo
-      namespace: default
-      severity: page
-    annotations:
-      runbook: docs/runbooks/QuorateDown.md
-      summary: "{{ $labels.resource }}: no pod is ready to serve clients{{ range printf \"max by (reason) (quorate_operator_resource_availability{resource='%s',reason!='',state='Down'})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
-  - alert: QuorateDataReset
-    expr: |-
-      max by (resource) (quorate_operator_resource_data_reset{resource="RateLimiter default/demo"}
-      or (ALERTS{kind="RateLimiter",name="demo",namespace="default",alertstate="firing",alertname="QuorateDataReset"}
-        and on(resource) last_over_time(quorate_operator_resource_availability{resource="RateLimiter default/demo"}[10m])
-        unless on(resource) quorate_operator_resource_availability{resource="RateLimiter default/demo"}))
-    for: 30s
-    labels:
-      kind: RateLimiter
-      name: demo
-      namespace: default
-      severity: page
-    annotations:
-      runbook: docs/runbooks/QuorateDataReset.md
-      summary: "{{ $labels.resource }}: stored data was lost. Restore a backup, or accept the loss{{ range printf \"max by (reason) (quorate_operator_resource_data_reset{resource='%s',reason!=''})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
-  - alert: QuorateDegraded
-    expr: |-
-      max by (resource) (quorate_operator_resource_condition{resource="RateLimiter default/demo",type="Degraded",status="True",reason!~"DataReset|RolledBack"}
-      or (ALERTS{kind="RateLimiter",name="demo",namespace="default",alertstate="firing",alertname="QuorateDegraded"}
-        and on(resource) last_over_time(quorate_operator_resource_availability{resource="RateLimiter default/demo"}[10m])
-        unless on(resource) quorate_operator_resource_availability{resource="RateLimiter default/demo"}))
-    for: 15m
-    labels:
-      kind: RateLimiter
-      name: demo
-      namespace: default
-      severity: ticket
-    annotations:
-      runbook: docs/runbooks/QuorateDegraded.md
-      summary: "{{ $labels.resource }}: it has been Degraded for 15 minutes{{ range printf \"max by (reason) (quorate_operator_resource_condition{resource='%s',reason!='',type='Degraded',status='True',reason!~'DataReset|RolledBack'})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
-  - alert: QuorateRolloutAsks
-    expr: |-
-      max by (resource) (quorate_operator_rollout_asks{resource="RateLimiter default/demo"}
-      or (ALERTS{kind="RateLimiter",name="demo",namespace="default",alertstate="firing",alertname="QuorateRolloutAsks"}
-        and on(resource) last_over_time(quorate_operator_resource_availability{resource="RateLimiter default/demo"}[10m])
-        unless on(resource) quorate_operator_resource_availability{resource="RateLimiter default/demo"}))
-    for: 1m
-    labels:
-      kind: RateLimiter
-      name: demo
-      namespace: default
-      severity: ticket
-    annotations:
-      runbook: docs/runbooks/QuorateRolloutAsks.md
-      summary: "{{ $labels.resource }}: a rollout is paused, inconclusive or rolled back, and needs a decision{{ range printf \"max by (reason) (quorate_operator_rollout_asks{resource='%s',reason!=''})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
   - alert: QuorateRequestsFail
     expr: |-
       ((quorate:failures:ratio1h{class="check",kind="RateLimiter",name="demo",namespace="default",objective="availability"} > 0.0144

@@ -150,33 +150,6 @@ groups:
       name: demo
       namespace: default
       objective: latency
-  - alert: QuorateUnseen
-    expr: |-
-      absent(up{namespace="default",pod=~"demo-web-([a-z0-9]{4,10}-[a-z0-9]{5}|[0-9]+)"} > 0)
-      unless on() last_over_time(quorate_operator_resource_availability{resource="WebApp default/demo",state=~"Starting|Restarting|Stopped"}[2m])
-    for: 5m
-    labels:
-      kind: WebApp
-      name: demo
-      namespace: default
-      resource: WebApp default/demo
-      severity: page
-    annotations:
-      runbook: docs/runbooks/QuorateUnseen.md
-      summary: "WebApp default/demo: Prometheus scrapes none of its pods, so its other alerts cannot fire"
-  - alert: QuorateMembersMissing
-    expr: >-
-      sum(up{namespace="default",pod=~"demo-web-([a-z0-9]{4,10}-[a-z0-9]{5}|[0-9]+)"}) < 2
-    for: 15m
-    labels:
-      kind: WebApp
-      name: demo
-      namespace: default
-      resource: WebApp default/demo
-      severity: ticket
-    annotations:
-      runbook: docs/runbooks/QuorateMembersMissing.md
-      summary: "WebApp default/demo: fewer than 2 pods are up"
   - alert: QuorateDown
     expr: |-
       max by (resource) (quorate_operator_resource_availability{resource="WebApp default/demo",state="Down"}
@@ -237,6 +210,35 @@ groups:
     annotations:
       runbook: docs/runbooks/QuorateRolloutAsks.md
       summary: "{{ $labels.resource }}: a rollout is paused, inconclusive or rolled back, and needs a decision{{ range printf \"max by (reason) (quorate_operator_rollout_asks{resource='%s',reason!=''})\" $labels.resource | query }} ({{ .Labels.reason }}){{ end }}"
+  - alert: QuorateUnseen
+    expr: |-
+      absent(up{namespace="default",pod=~"demo-web-([a-z0-9]{4,10}-[a-z0-9]{5}|[0-9]+)"} > 0)
+      unless on() last_over_time(quorate_operator_resource_availability{resource="WebApp default/demo",state=~"Starting|Restarting|Stopped"}[2m])
+      unless on() (max_over_time(ALERTS{kind="WebApp",name="demo",namespace="default",alertstate="firing",alertname="QuorateDown"}[2m])
+        unless on() ALERTS{kind="WebApp",name="demo",namespace="default",alertstate="firing",alertname="QuorateDown"})
+    for: 5m
+    labels:
+      kind: WebApp
+      name: demo
+      namespace: default
+      resource: WebApp default/demo
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateUnseen.md
+      summary: "WebApp default/demo: Prometheus scrapes none of its pods, so its other alerts cannot fire"
+  - alert: QuorateMembersMissing
+    expr: >-
+      sum(up{namespace="default",pod=~"demo-web-([a-z0-9]{4,10}-[a-z0-9]{5}|[0-9]+)"}) < 2
+    for: 15m
+    labels:
+      kind: WebApp
+      name: demo
+      namespace: default
+      resource: WebApp default/demo
+      severity: ticket
+    annotations:
+      runbook: docs/runbooks/QuorateMembersMissing.md
+      summary: "WebApp default/demo: fewer than 2 pods are up"
   - alert: QuorateRequestsFail
     expr: |-
       ((quorate:failures:ratio1h{class="http",kind="WebApp",name="demo",namespace="default",objective="availability"} > 0.0144

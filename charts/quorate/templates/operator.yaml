@@ -254,6 +254,12 @@ rules:
   - list
   - patch
   - watch
+- apiGroups:
+  - argoproj.io
+  resources:
+  - rollouts/status
+  verbs:
+  - patch
 {{- end }}
 {{- end }}
 {{- if .Values.namespace }}

@@ -72,38 +72,6 @@ spec:
   - interval: 30s
     name: Operator {{ .Release.Namespace }}/quorate-operator, hours
     rules:
-    - alert: QuorateOperatorGone
-      annotations:
-        runbook: docs/runbooks/QuorateOperatorGone.md
-        {{- with .Values.runbookUrl }}
-        runbook_url: "{{ trimSuffix `/` . }}/QuorateOperatorGone.md"
-        {{- end }}
-        summary: "Operator {{ .Release.Namespace }}/quorate-operator: no operator holds the leader lease. Resources keep serving but are not repaired, scaled or upgraded"
-      expr: >-
-        absent(quorate_operator_is_leader{namespace="{{ .Release.Namespace }}",pod=~"quorate-operator-.+"} > 0)
-      for: 5m
-      labels:
-        kind: Operator
-        name: quorate-operator
-        namespace: {{ quote .Release.Namespace }}
-        resource: Operator {{ .Release.Namespace }}/quorate-operator
-        severity: ticket
-    - alert: QuorateOperatorFails
-      annotations:
-        runbook: docs/runbooks/QuorateOperatorFails.md
-        {{- with .Values.runbookUrl }}
-        runbook_url: "{{ trimSuffix `/` . }}/QuorateOperatorFails.md"
-        {{- end }}
-        summary: "Operator {{ .Release.Namespace }}/quorate-operator: reconciles have been failing for 15 minutes. Check the operator's log and the resources' conditions"
-      expr: >-
-        sum(increase(quorate_operator_reconcile_duration_seconds_count{namespace="{{ .Release.Namespace }}",pod=~"quorate-operator-.+",result=~"denied|foreign|refused|unavailable"}[5m])) > 0
-      for: 15m
-      labels:
-        kind: Operator
-        name: quorate-operator
-        namespace: {{ quote .Release.Namespace }}
-        resource: Operator {{ .Release.Namespace }}/quorate-operator
-        severity: ticket
     - alert: QuorateDown
       annotations:
         runbook: docs/runbooks/QuorateDown.md
@@ -179,5 +147,37 @@ spec:
         kind: Operator
         name: quorate-operator
         namespace: {{ quote .Release.Namespace }}
+        severity: ticket
+    - alert: QuorateOperatorGone
+      annotations:
+        runbook: docs/runbooks/QuorateOperatorGone.md
+        {{- with .Values.runbookUrl }}
+        runbook_url: "{{ trimSuffix `/` . }}/QuorateOperatorGone.md"
+        {{- end }}
+        summary: "Operator {{ .Release.Namespace }}/quorate-operator: no operator holds the leader lease. Resources keep serving but are not repaired, scaled or upgraded"
+      expr: >-
+        absent(quorate_operator_is_leader{namespace="{{ .Release.Namespace }}",pod=~"quorate-operator-.+"} > 0)
+      for: 5m
+      labels:
+        kind: Operator
+        name: quorate-operator
+        namespace: {{ quote .Release.Namespace }}
+        resource: Operator {{ .Release.Namespace }}/quorate-operator
+        severity: ticket
+    - alert: QuorateOperatorFails
+      annotations:
+        runbook: docs/runbooks/QuorateOperatorFails.md
+        {{- with .Values.runbookUrl }}
+        runbook_url: "{{ trimSuffix `/` . }}/QuorateOperatorFails.md"
+        {{- end }}
+        summary: "Operator {{ .Release.Namespace }}/quorate-operator: reconciles have been failing for 15 minutes. Check the operator's log and the resources' conditions"
+      expr: >-
+        sum(increase(quorate_operator_reconcile_duration_seconds_count{namespace="{{ .Release.Namespace }}",pod=~"quorate-operator-.+",result=~"denied|foreign|refused|unavailable"}[5m])) > 0
+      for: 15m
+      labels:
+        kind: Operator
+        name: quorate-operator
+        namespace: {{ quote .Release.Namespace }}
+        resource: Operator {{ .Release.Namespace }}/quorate-operator
         severity: ticket
 {{- end }}

@@ -237,6 +237,12 @@ rules:
   - list
   - patch
   - watch
+- apiGroups:
+  - argoproj.io
+  resources:
+  - rollouts/status
+  verbs:
+  - patch
 {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
