@@ -159,7 +159,8 @@ impl World {
         let slot = self.shape.pick(kind.active_keys.len(), rng);
         if kind.keys[kind.active_keys[slot]].is_exhausted() {
             kind.active_keys[slot] = kind.keys.len();
-            kind.keys.push(Key::draw(kind.keys.len(), rng));
+            let key = Key::draw(kind.keys.len(), kind.parameters.hides_deletes(), rng);
+            kind.keys.push(key);
         }
         let reads_back = kind.clients[client].reads_back.take();
         let number = if let Some(written) = reads_back {

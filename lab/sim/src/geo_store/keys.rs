@@ -35,6 +35,8 @@ pub struct Key {
     /// The path and type of each field. The fields of a JSON register share their path.
     fields: Vec<(Vec<Bytes>, DataType)>,
     has_removals: bool,
+    /// It is a map of counters that is often deleted as a whole.
+    is_counter_map: bool,
     has_expiry: bool,
     /// The tags that are not yet written, in random order.
     unused: Vec<Tag>,
@@ -45,9 +47,13 @@ pub struct Key {
 
 impl Key {
     /// Draws a key's type and the operations that it allows.
-    pub fn draw(number: usize, rng: &mut Rng) -> Self {
+    pub fn draw(number: usize, favours_counter_maps: bool, rng: &mut Rng) -> Self {
         let mut fields = Vec::new();
-        if rng.u8(..4) == 0 {
+        let is_counter_map = favours_counter_maps && rng.bool();
+        if is_counter_map {
+            fields.push((vec![text(0)], PnCounter));
+            fields.push((vec![text(1), text("nested")], GCounter));
+        } else if rng.u8(..4) == 0 {
             for field in 0..3 {
                 let mut path = vec![text(field)];
                 path.extend(rng.bool().then(|| text("nested")));
@@ -65,7 +71,8 @@ impl Key {
             name: key_name("key", number),
             may_repeat: Tags::new(),
             fields,
-            has_removals: rng.u8(..3) > 0,
+            has_removals: is_counter_map || rng.u8(..3) > 0,
+            is_counter_map,
             has_expiry: rng.u8(..8) == 0,
             unused,
             written: Vec::new(),
@@ -105,7 +112,7 @@ impl Key {
                     Update::Remove([tag].into()),
                     step(path, Operation::Remove(vec![text(tag)])),
                 ),
-                (_, 1..) if !path.is_empty() => (
+                (_, roll @ 1..) if !path.is_empty() && (roll == 1 || !self.is_counter_map) => (
                     Update::Delete(Some(field)),
                     step(&path[..rng.usize(1..=path.len())], Operation::Delete),
                 ),

@@ -239,6 +239,7 @@ impl Parameters {
             // A deleted collection is then hidden first, and removed in steps.
             self.max_deleted_bytes = draw_size(rng, 256) * scale;
             if rng.u8(..4) == 0 {
+                self.max_deleted_bytes = 1;
                 self.max_reset_bytes = 0;
             }
         }
@@ -247,7 +248,7 @@ impl Parameters {
         }
         if rng.u8(..6) == 0 {
             self.invalidates_indexes = true;
-            self.has_redis |= rng.bool();
+            self.has_redis = true;
             self.max_unindexed_rows = draw_size(rng, 16) - 1;
             self.backfill_bytes = (256 + draw_size(rng, 1024)) * scale.min(16);
         }
@@ -256,6 +257,11 @@ impl Parameters {
     /// The longest time after which a member acts on a peer's silence.
     pub fn longest_timeout(&self) -> Time {
         ms(LEAVING_TIMEOUT.max(self.max_hint_age).as_millis() as u64)
+    }
+
+    /// Whether a deletion hides even a small key, which maintenance then removes.
+    pub fn hides_deletes(&self) -> bool {
+        self.max_deleted_bytes < MAX_DELETED_BYTES
     }
 
     /// Whether the counters of a deleted map get their tombstones only after the request.

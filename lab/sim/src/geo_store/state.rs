@@ -309,7 +309,7 @@ impl GeoStore {
             revisions: vec![rings.iter().copied().map(Some).collect()],
             clients: (0..parameters.clients).map(|_| Client::default()).collect(),
             keys: (0..parameters.active_keys)
-                .map(|number| Key::draw(number, rng))
+                .map(|number| Key::draw(number, parameters.hides_deletes(), rng))
                 .collect(),
             active_keys: (0..parameters.active_keys).collect(),
             pending: BTreeMap::new(),
