@@ -59,7 +59,7 @@ metadata: {name: events}
 spec:
   brokers: 1
   resources: {requests: {cpu: 10m, memory: 128Mi}}
-  slo: {withinMs: 1000, latency: 90%}
+  slo: {withinMs: 1000, latency: 95%}
 END
     kubectl wait commitlog/events --for=condition=Ready --timeout=300s
 }

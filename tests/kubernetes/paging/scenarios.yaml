@@ -14,7 +14,7 @@ shared:
   - &small
     resources: &resources {requests: {cpu: 10m, memory: 128Mi}}
     # The members share two cores with the cluster.
-    slo: {withinMs: 1000, latency: 90%}
+    slo: {withinMs: 1000, latency: 95%}
   - &outage
     team: example
     upgrade: {logging: {format: Json}}
