@@ -31,7 +31,7 @@ public class Consumer implements DynamoDBStreamsShardRecordProcessor {
     var configs = new ConfigsBuilder(
         StreamsSchedulerFactory.createSingleStreamTracker(arguments[1], start), "leases", adapter,
         client(DynamoDbAsyncClient.builder(), endpoint), client(CloudWatchAsyncClient.builder(), endpoint), "worker", Consumer::new);
-    var leases = configs.leaseManagementConfig();
+    var leases = configs.leaseManagementConfig().leaseAssignmentIntervalMillis(2000L);
     // To choose its worker metrics, the library would call EC2's metadata service.
     leases.workerUtilizationAwareAssignmentConfig().disableWorkerMetrics(true);
     // The default metrics factory would call CloudWatch.
