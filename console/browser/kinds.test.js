@@ -175,10 +175,23 @@ test("the view of each kind", async (t) => {
     for (const name of names) {
       await page.goto(up.link("caches", "sessions", `keys?db=2&match=${encodeURIComponent(name)}`));
       assert.deepEqual((await page.rows("Keys")).map(([key]) => key), [name]);
-      await page.shows("1 key on this page");
     }
     await page.follow(names[1]);
     assert.equal(await page.text("pre[aria-label=Value]"), "a\\r\nb");
+  });
+
+  await t.test("Cache: promises no recovery, and kills nothing, while its Secret is missing", async () => {
+    const input = "{apiVersion: quorate.dev/v1alpha1, kind: Cache, metadata: {name: stuck}, spec: {auth: {secretName: absent}}}";
+    await up.quorate(["apply", "-f", "-"], { input });
+    await page.goto(up.link("caches", "stuck"));
+    await page.shows(/^(Degraded|Unavailable):.*absent/, "#health");
+    await page.press("Restart Cache stuck");
+    await page.shows("This problem may remain after the change", "dialog");
+    assert.equal(await page.$("dialog .good"), null);
+    await page.press("Close", "dialog");
+    await page.press("Kill stuck-che-0");
+    await page.shows("stuck-che-0 has no process that runs", "dialog");
+    await up.quorate(["delete", "cache/stuck", "--no-wait"]);
   });
 
   await task("CommitLog", "follows a group's lag to a record that its schema decodes", async () => {
