@@ -270,16 +270,17 @@ pub(super) fn edit(cluster: &mut Cluster) -> Option<&'static str> {
             cluster.record("edit: password", &format!("{name}, {password}"));
             None
         }
-        Setting::Persistence if is_volatile(user) => {
-            user.set("persistence", json!({}));
-            pause_old_member(cluster);
-            Some("edit: persistence")
-        }
         Setting::Mode if user.members == [1] => {
             user.example = &REPLICATED;
             user.members = vec![3];
             pause_old_member(cluster);
             Some("edit: mode")
+        }
+        // Several members keep their mode. Most seeds have time for only one or two edits.
+        Setting::Persistence | Setting::Mode if is_volatile(user) => {
+            user.set("persistence", json!({}));
+            pause_old_member(cluster);
+            Some("edit: persistence")
         }
         Setting::Persistence | Setting::Mode => None,
     }
