@@ -134,6 +134,7 @@ test("the console on Kubernetes", async (t) => {
 
   await t.test("changes nothing if the right is revoked between a plan and its confirmation", async () => {
     await open("overview");
+    const { generation } = resource().metadata;
     const role = grant("patch", "raftclusters");
     grant("list", "statefulsets,controllerrevisions,persistentvolumeclaims,configmaps,services,serviceaccounts,networkpolicies,poddisruptionbudgets");
     await planShows("demo-rcl-2 restarts");
@@ -144,7 +145,7 @@ test("the console on Kubernetes", async (t) => {
     await page.press("Restart RaftCluster demo", "dialog");
     await refuses("patch raftclusters", "dialog");
     await page.press("Close", "dialog");
-    assert.equal(resource().metadata.generation, 1);
+    assert.equal(resource().metadata.generation, generation);
   });
 
   await t.test("restarts once the user may, marks the canary, and lists an election", async () => {
