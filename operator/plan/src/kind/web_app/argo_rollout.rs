@@ -49,7 +49,7 @@ impl<'a> ArgoRollout<'a> {
     }
 
     fn is_inconclusive(&self) -> bool {
-        self.pause()["reason"] == "InconclusiveAnalysis"
+        self.pause()["reason"] == "InconclusiveAnalysisRun"
     }
 
     /// Whether the controller has yet to act on an abort or a retry. It sets and clears `abortedAt`.

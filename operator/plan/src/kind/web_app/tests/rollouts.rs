@@ -105,7 +105,7 @@ fn a_long_blue_green_analysis_is_neither_degraded_nor_aborted() {
 fn an_inconclusive_blue_green_analysis_is_degraded_and_promoted_in_full() {
     let mut it = blue_green();
     let status = json!({
-        "pauseConditions": pause("InconclusiveAnalysis", 9),
+        "pauseConditions": pause("InconclusiveAnalysisRun", 9),
         "blueGreen": { "postPromotionAnalysisRunStatus": run("Inconclusive") },
     });
     it.report(10, status);
@@ -124,7 +124,7 @@ fn a_promotion_completes_one_canary_step_and_no_later_one() {
     let steps = json!([{ "weight": 10, "pause": true }, { "weight": 50, "pause": true }]);
     let mut it = updating(json!({ "steps": steps }));
     let paused = |index: i32, reason, second| json!({ "currentStepIndex": index, "pauseConditions": pause(reason, second) });
-    it.report(10, paused(1, "InconclusiveAnalysis", 10));
+    it.report(10, paused(1, "InconclusiveAnalysisRun", 10));
     it.assert_condition("Ready", "False RolloutPaused");
     it.assert_condition("Degraded", "False Healthy");
     assert_eq!(it.progress()["step"], 0);
