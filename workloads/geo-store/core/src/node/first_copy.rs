@@ -15,6 +15,7 @@ impl<S: Read> Node<S> {
     /// complete copy. Call it before the first step.
     pub fn require_repair(&mut self) {
         self.needs_repair = true;
+        self.replica.set_writes_resets(false);
         self.migration.served = PartitionSet::default();
         for state in &mut self.partitions {
             state.first_copy = Recovery::Collecting;
@@ -62,6 +63,7 @@ impl<S: Read> Node<S> {
             });
         self.state_mut(partition).first_copy = next;
         self.needs_repair &= self.uncopied().0 & self.owned.0 != 0;
+        self.replica.set_writes_resets(!self.needs_repair);
     }
 
     /// The updates that make a copy complete, unless only a silent member may have them.

@@ -35,6 +35,12 @@ pub fn continued_counters(old: &Row, new: &Row) -> Vec<Entry> {
 }
 
 impl<S: Read> Replica<S> {
+    /// Sets whether the replica writes these tombstones (the default). A store that has lost writes
+    /// must make no update until it is repaired, because its peers may have pruned what it lacks.
+    pub fn set_writes_resets(&mut self, writes_resets: bool) {
+        self.writes_resets = writes_resets;
+    }
+
     /// Takes a step in writing the tombstones of hidden counters. Returns whether more steps are
     /// needed, in which case the partition must not be dropped.
     pub fn reset_hidden_counters(
@@ -42,6 +48,9 @@ impl<S: Read> Replica<S> {
         partition: Partition,
         now_ms: u64,
     ) -> Result<bool, StateError> {
+        if !self.writes_resets {
+            return Ok(false);
+        }
         let at = usize::from(partition);
         let mut budget = self.config.deletion_step_bytes();
         for _ in 0..MAX_KEYS {
@@ -83,7 +92,7 @@ impl<S: Read> Replica<S> {
         now_ms: u64,
     ) -> Result<(), StateError> {
         // A deletion never hides a counter in the head row.
-        if old.is_empty() || keys::is_head(&record.key) {
+        if old.is_empty() || keys::is_head(&record.key) || !self.writes_resets {
             return Ok(());
         }
         let length = keys::head_length(&record.key).ok_or_else(|| malformed(&record.key))?;

@@ -164,6 +164,7 @@ impl<S: Read> Replica<S> {
             changed: Vec::new(),
             conflicts: Vec::new(),
             unlisted_conflicts: 0,
+            writes_resets: true,
             resets: Vec::new(),
             table: Table::open(buffer, config, &stable)?,
         })

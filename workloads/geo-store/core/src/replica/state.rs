@@ -27,6 +27,8 @@ pub struct Replica<S> {
     pub(super) changed: Vec<u64>,
     pub(super) conflicts: Vec<Conflict>,
     pub(super) unlisted_conflicts: u64,
+    /// See [`Replica::set_writes_resets`].
+    pub(super) writes_resets: bool,
     /// See [`Replica::take_resets`].
     pub(super) resets: Vec<Delta>,
 }
