@@ -166,6 +166,8 @@ fn a_failing_canary_is_rolled_back_early() {
 #[test]
 fn a_rollback_names_the_changed_field_and_not_the_unchanged_image() {
     let mut bad = upgraded(ANALYSED);
+    // The whole decision records the applied spec.
+    bad.reconcile_after(0);
     let status = &mut bad.resource["status"];
     let internal = &mut status["internal"];
     let applied = internal["appliedSpec"].as_str().unwrap();
