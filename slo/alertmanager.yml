@@ -17,8 +17,9 @@ route:
           group_interval: 5m
           repeat_interval: 4h
         # Each later route waits until an alert of an earlier one can have arrived to inhibit it.
+        # A failed scrape of the operator delays QuorateDown by a minute.
         - matchers: [objective=""]
-          group_wait: 45s
+          group_wait: 90s
           group_interval: 5m
           repeat_interval: 4h
         - matchers: [objective!=""]

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
-use std::process::Command;
 use std::sync::{Arc, Mutex};
 
 use anyhow::{Context, Result, ensure};
@@ -12,7 +11,7 @@ use jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::process::Background;
+use super::process::{Background, tethered};
 use crate::cluster::wait;
 use crate::install::path;
 
@@ -101,7 +100,7 @@ impl Alertmanager {
                 recorded.lock().unwrap().push(notification);
             }
         });
-        let mut command = Command::new(program);
+        let mut command = tethered(program);
         command.arg("--config.file").arg(file);
         command.args(["--web.listen-address", ADDRESS]);
         let process = Background::start(&mut command, &folder.join("alertmanager.log"))?;

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::alertmanager;
 use super::monitors::{items, scrape_configs, text};
-use super::process::Background;
+use super::process::{Background, tethered};
 use crate::cluster::{Cluster, run, wait};
 use crate::install::PROMETHEUS;
 
@@ -28,7 +28,7 @@ pub struct Prometheus {
 impl Prometheus {
     pub fn start(program: &Path, folder: &Path, cluster: &Cluster) -> Result<Self> {
         configure(folder, cluster)?;
-        let mut command = Command::new(program);
+        let mut command = tethered(program);
         command.current_dir(folder).args(["--config.file", CONFIG]);
         command.args(["--web.enable-lifecycle", "--web.listen-address", PROMETHEUS]);
         let process = Background::start(&mut command, &folder.join("prometheus.log"))?;

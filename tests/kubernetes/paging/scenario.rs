@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::alertmanager::Alertmanager;
-use super::process::Background;
+use super::process::{Background, tethered};
 use crate::cluster::{Cluster, run, wait};
 use crate::install::path;
 use crate::resource::Resource;
@@ -26,7 +26,7 @@ const WARM_UP: Duration = Duration::from_secs(45);
 const AFTER_UPGRADE: Duration = Duration::from_secs(75);
 /// How long after a fault further notifications are awaited. The last symptom is `QuorateUnseen`,
 /// after a scrape, an evaluation, its 5 minutes and its route's wait.
-const OBSERVATION: Duration = Duration::from_secs(420);
+const OBSERVATION: Duration = Duration::from_secs(450);
 /// Guards against an expected notification that never arrives. A ticket takes up to 7 minutes.
 const DEADLINE: Duration = Duration::from_secs(660);
 
@@ -158,7 +158,7 @@ fn upgrade(resource: &Resource, change: &Value) -> Result<()> {
 
 /// A script that can call the functions of `commands.sh`.
 fn shell(resource: &Resource, script: &str) -> Command {
-    let mut shell = Command::new("sh");
+    let mut shell = tethered("sh");
     shell
         .args(["-ec", &format!(". ./commands.sh; {script}")])
         .current_dir(path("tests/kubernetes/paging"))

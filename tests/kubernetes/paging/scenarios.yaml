@@ -62,7 +62,8 @@ scenarios:
   - <<: *outage
     name: geo-store
     example: geo-store
-    spec: {<<: *small, regions: [{name: eu}, {name: us}]}
+    # A region is behind for as long as its sole member restarts.
+    spec: {<<: *small, regions: [{name: eu}, {name: us}], divergenceObjectiveMs: 120000}
     traffic: >-
       https /v1/keys/visits/increment --data '{"by": 1}' && https /v1/keys/visits
   - <<: *outage
