@@ -222,7 +222,13 @@ fn a_reopened_log_repeats_no_line() {
 #[test]
 fn the_logs_of_a_dead_node_are_awaited_together_and_name_that_node() {
     let pods = [("s-0", "dead"), ("s-1", "alive"), ("s-2", "dead")].map(|(name, node)| {
-        json!({ "metadata": { "name": name, "namespace": "team" }, "spec": { "nodeName": node } })
+        let metadata = json!({ "name": name, "namespace": "team", "labels": { "set": "s" } });
+        json!({ "metadata": metadata, "spec": { "nodeName": node } })
+    });
+    let set = json!({
+        "apiVersion": "apps/v1", "kind": "StatefulSet",
+        "metadata": { "name": "s", "namespace": "team" },
+        "spec": { "selector": { "matchLabels": { "set": "s" } } },
     });
     let (asked, times) = mpsc::channel();
     let cluster = FakeCluster::start(move |request| {
@@ -236,10 +242,7 @@ fn the_logs_of_a_dead_node_are_awaited_together_and_name_that_node() {
             }
             _ if path.contains("/pods?") => (200, list("1", &pods).to_string()),
             Some(pod) if path.contains("/pods/") => (200, pod.to_string()),
-            _ => (
-                200,
-                json!({ "metadata": { "name": "s", "namespace": "team" } }).to_string(),
-            ),
+            _ => (200, set.to_string()),
         }
     });
     let text = cluster.expect("logs statefulset/s", "[s-1] a line\n");
