@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use quorate_plan::{AnyDesired, Stage, check_consent};
+use quorate_plan::{AnyDesired, AnyKind, Stage, StoredObjects, check_consent};
 use serde_json::{Value, json};
 
 use crate::difference::Difference;
@@ -108,12 +108,30 @@ pub fn desired_object(
 ) -> Result<Value, StoreError> {
     let resource = types.writable_type(document)?;
     let document = normalized(resource, document)?;
-    let object = admit(resource, &merged(&document, old), old)?;
-    if let Some((kind, old)) = resource.custom.zip(old) {
-        check_consent(kind, old, &object, &document)
-            .map_err(|rejected| StoreError::Invalid(rejected.to_string()))?;
-    }
+    let Some((kind, old)) = resource.custom.zip(old) else {
+        return admit(resource, &merged(&document, old), old);
+    };
+    let current = migrated(kind, old);
+    // No manifest owns a stored default, so the merge would keep it. It would then count as omitted
+    // even when a later manifest states it.
+    let mut live = old.clone();
+    live["spec"].clone_from(&current["spec"]);
+    let object = admit(resource, &merged(&document, Some(&live)), Some(old))?;
+    check_consent(kind, &current, &object, &document)
+        .map_err(|rejected| StoreError::Invalid(rejected.to_string()))?;
     Ok(object)
+}
+
+/// The stored resource as the operator reads it: without its stored defaults, and with a record of
+/// the spec that its members run. `quorate up -f` applies manifests before the first reconcile.
+fn migrated(kind: &dyn AnyKind, stored: &Value) -> Value {
+    let mut resource = stored.clone();
+    let objects = StoredObjects {
+        stateful_sets: &BTreeMap::new(),
+        claims: &BTreeMap::new(),
+    };
+    kind.migrate(&mut resource, objects);
+    resource
 }
 
 /// Like [`desired_object`], with the defaults of this `up`.
@@ -305,6 +323,58 @@ fn encode_string_data(object: &mut Value) -> Result<(), StoreError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::resources::resource_types;
+
+    fn raft_cluster(spec: &Value) -> Value {
+        json!({ "apiVersion": "quorate.dev/v1alpha1", "kind": "RaftCluster", "metadata": { "name": "a" }, "spec": spec })
+    }
+
+    /// A RaftCluster in the state folder of an earlier release.
+    fn stored(spec: &Value, status: Value) -> Value {
+        let mut resource = raft_cluster(spec);
+        resource["metadata"]["namespace"] = json!("default");
+        resource["metadata"]["uid"] = json!("u");
+        resource["status"] = status;
+        resource
+    }
+
+    fn opt_outs() -> Value {
+        json!({ "auth": { "anonymous": true }, "tls": { "clients": "Plaintext" } })
+    }
+
+    #[test]
+    fn an_apply_that_omits_a_stored_default_removes_it() {
+        const FIELD: &str = "/spec/snapshots/compactAfterBytes";
+        let spec = json!({ "snapshots": { "compactAfterBytes": 67_108_864 } });
+        let omitting = raft_cluster(&opt_outs());
+        let apply = |manifest: &Value, old: &Value| {
+            desired_object(resource_types(), manifest, Some(old)).unwrap()
+        };
+        let mut stating = omitting.clone();
+        stating["spec"]["snapshots"] = spec["snapshots"].clone();
+        let mut complete = spec.clone();
+        merge_patch(&mut complete, &opt_outs());
+        let unreconciled = json!({ "stable": { "image": "old" }, "stableSpec": spec.to_string() });
+        let listed = json!({ "storedDefaults": ["spec.snapshots.compactAfterBytes"] });
+        for old in [stored(&spec, unreconciled), stored(&complete, listed)] {
+            assert_eq!(apply(&omitting, &old).pointer(FIELD), None);
+            assert_eq!(apply(&stating, &old).pointer(FIELD), stating.pointer(FIELD));
+        }
+        // The same value stays if it was set by a patch, and is no stored default.
+        let patched = stored(&complete, json!({}));
+        let kept = apply(&omitting, &patched);
+        assert_eq!(kept.pointer(FIELD), patched.pointer(FIELD));
+    }
+
+    #[test]
+    fn a_resource_of_the_first_release_needs_consent_before_its_first_reconcile() {
+        let old = stored(&json!({}), json!({ "stable": { "image": "old" } }));
+        let apply =
+            |spec: &Value| desired_object(resource_types(), &raft_cluster(spec), Some(&old));
+        let refusal = apply(&json!({})).unwrap_err().to_string();
+        assert!(refusal.contains("spec.auth"), "{refusal}");
+        apply(&opt_outs()).unwrap();
+    }
 
     #[test]
     fn conflicts_are_reported_only_when_a_version_is_given() {

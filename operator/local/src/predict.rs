@@ -74,7 +74,9 @@ pub(crate) async fn predict_on_node(
     };
     let mut resource =
         with_server_fields(desired_on_node(node, document, old.as_ref())?, old.as_ref());
-    let difference = old.map(|old| Difference::between(resource_type, &old, &resource));
+    // The observed resource lacks its stored defaults, and an apply compares with the stored one.
+    let stored = node.store.get(&at);
+    let difference = stored.map(|stored| Difference::between(resource_type, &stored, &resource));
     // A resource that is missing may be in the same manifest.
     if let Some((reference, Some(other))) = LocalHost::new(node).referenced(kind, &resource) {
         (reference.resolve)(&mut resource, Some(&other));
