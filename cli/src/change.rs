@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use quorate_local::{Applied, Difference, ResourceType, Writers};
-use quorate_plan::CONFIRM_DELETION;
+use quorate_plan::{CONFIRM_DELETION, Rejected, check_consent};
 use quorate_resource_client::{ClientError, Query, ResourceClient, validate_new};
 use serde_json::Value;
 
@@ -66,12 +66,20 @@ pub(crate) async fn scale(client: &ResourceClient, args: &ScaleArgs) -> anyhow::
     let difference = client
         .scale(resource, client.namespace(), name, args.replicas)
         .await?;
+    let object = client.get(resource, Some(client.namespace()), Some(name));
+    let object = object.await?;
+    if let Some(missing) = missing_consents(resource, &object) {
+        print_line(format!(
+            "{}/{name} is held: the size is stored, and takes effect once the manifest is completed",
+            resource.singular
+        ));
+        crate::warn(&missing.to_string());
+        return Ok(());
+    }
     print_line(format!("{}/{name} scaled", resource.singular));
     print_difference(&difference);
     // A kind may have a `spec.replicas` that is not its size.
     let field = resource.replicas_path().unwrap_or_default().join(".");
-    let object = client.get(resource, Some(client.namespace()), Some(name));
-    let object = object.await?;
     for warning in resource.custom.iter().flat_map(|it| it.warnings(&object)) {
         crate::warn(&warning);
     }
@@ -91,6 +99,17 @@ pub(crate) async fn scale(client: &ResourceClient, args: &ScaleArgs) -> anyhow::
         );
     }
     Ok(())
+}
+
+/// What the manifest of a held resource lacks. `None` if the resource is not held.
+fn missing_consents(resource: &ResourceType, object: &Value) -> Option<Rejected> {
+    let conditions = object["status"]["conditions"].as_array()?;
+    let is_held = conditions
+        .iter()
+        .any(|it| it["type"] == "Stalled" && it["reason"] == "ConsentRequired");
+    // The condition may predate the edit that completed the manifest.
+    let kind = resource.custom.filter(|_| is_held)?;
+    check_consent(kind, object, object, object).err()
 }
 
 pub(crate) async fn delete(client: &ResourceClient, args: &DeleteArgs) -> anyhow::Result<()> {
