@@ -327,11 +327,17 @@ impl Transition<'_> {
 }
 
 fn describe(state: &TlsState) -> String {
+    let sources = || state.active.iter().chain(&state.standby);
+    let is_peers_only =
+        sources().next().is_some() && sources().all(|it| it.spec.clients == TlsClients::Plaintext);
     let side = |source: Option<&Source>| {
         source.map_or_else(
             || "plaintext".into(),
             |it| match it.spec.clients {
                 TlsClients::Tls => format!("TLS from the Secret {}", it.secret),
+                TlsClients::Plaintext if is_peers_only => {
+                    format!("mutual TLS from the Secret {}", it.secret)
+                }
                 TlsClients::Plaintext => {
                     format!("plaintext for clients (peers use the Secret {})", it.secret)
                 }
@@ -340,11 +346,16 @@ fn describe(state: &TlsState) -> String {
     };
     let active = side(state.active.as_ref());
     let standby = side(state.standby.as_ref());
-    match state.phase {
+    let step = match state.phase {
         None => format!("members accept only {active}"),
         Some(Preparing) => format!("preparing the change from {active} to {standby}"),
         Some(Accepting) => format!("members begin to accept {standby} besides {active}"),
         Some(Switching) => format!("switching to {active}, while {standby} is still accepted"),
         Some(Closing) => format!("members restart to accept only {active}"),
+    };
+    if is_peers_only {
+        format!("{step} on the peer and admin ports (clients use plaintext)")
+    } else {
+        step
     }
 }
