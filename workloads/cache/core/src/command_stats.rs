@@ -46,12 +46,16 @@ impl CommandStats {
 
     /// Counts an encoded error reply.
     pub fn record_error(&mut self, reply: &[u8]) {
-        let code = reply
+        let code: Vec<u8> = reply
             .iter()
             .skip(1)
             .take(MAX_CODE_BYTES)
-            .take_while(|byte| byte.is_ascii_alphanumeric() || **byte == b'_');
-        let code: String = code.map(|byte| char::from(*byte)).collect();
+            .copied()
+            .take_while(|byte| !matches!(byte, b' ' | b'\r'))
+            .collect();
+        // A script's code must not break the `name:value` lines of INFO.
+        let is_reserved = |it: char| matches!(it, ':' | '#') || it.is_control();
+        let code = String::from_utf8_lossy(&code).replace(is_reserved, "_");
         if self.errors.len() < MAX_ERROR_CODES || self.errors.contains_key(&code) {
             *self.errors.entry(code).or_default() += 1;
         }

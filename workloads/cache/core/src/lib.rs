@@ -47,7 +47,9 @@ pub use blocking::Block;
 pub use change::{CorruptFrame, Journal};
 pub use collection::NodeSizes;
 pub use command::Wait;
-pub use engine::{Engine, Io, Outcome, Prefetcher, Section, Snapshot, render_info};
+pub use engine::{
+    Engine, Io, Outcome, Prefetcher, Section, Snapshot, render_info, requested_sections,
+};
 pub use event_classes::EventClasses;
 pub use eviction::Eviction;
 pub use hot_keys::HotKey;

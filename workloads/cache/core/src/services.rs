@@ -26,6 +26,10 @@ pub(crate) struct Services {
     pub outbox: Outbox,
     pub stats: CommandStats,
     pub spikes: LatencySpikes,
+    /// The server's sections of INFO, while a transaction that contains INFO runs.
+    pub server_info: Vec<crate::Section>,
+    /// The highest memory use at a tick or a `MEMORY STATS`.
+    pub peak_memory_bytes: u64,
 }
 
 impl Services {
@@ -41,7 +45,13 @@ impl Services {
             outbox: Outbox::default(),
             stats: CommandStats::default(),
             spikes: LatencySpikes::default(),
+            server_info: Vec::new(),
+            peak_memory_bytes: 0,
         }
+    }
+
+    pub fn record_memory(&mut self, used_bytes: u64) {
+        self.peak_memory_bytes = self.peak_memory_bytes.max(used_bytes);
     }
 
     /// Ends everything that a client has registered for.

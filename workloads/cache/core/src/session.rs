@@ -90,6 +90,8 @@ pub(crate) struct Transaction {
     /// Whether a request may write, and whether one may need more memory.
     pub writes: bool,
     pub grows: bool,
+    /// Whether a request is INFO.
+    pub has_info: bool,
 }
 
 /// A vector that tracks its memory use, which is read after every request.
@@ -197,6 +199,11 @@ impl Session {
     /// Whether it is between MULTI and EXEC.
     pub fn is_in_transaction(&self) -> bool {
         self.transaction.is_some()
+    }
+
+    /// Whether the open transaction contains INFO, which needs the server's sections at EXEC.
+    pub fn has_queued_info(&self) -> bool {
+        self.transaction.as_ref().is_some_and(|it| it.has_info)
     }
 
     /// Makes the open transaction, if any, fail at EXEC.

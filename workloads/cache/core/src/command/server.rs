@@ -2,7 +2,7 @@
 
 use quorate_resp::{Reply, glob};
 
-use super::{Call, Command, CommandError, Done, Flags, Keys, all, find};
+use super::{Call, Command, CommandError, Done, Flags, Keys, Stop, all, find};
 use crate::acl::CATEGORIES;
 use crate::config::{ConfigError, MAX_CLIENTS};
 use crate::eviction::Eviction;
@@ -229,9 +229,17 @@ fn bytes(text: &str) -> Option<u64> {
 pub(super) fn memory(call: &mut Call<'_>) -> Done {
     if call.arg_is(1, "help") {
         return call.help(&[
+            "STATS",
+            "    The memory used by this member.",
             "USAGE <key> [SAMPLES <count>]",
             "    The memory used by a key and its value, in bytes.",
         ]);
+    }
+    if call.arg_is(1, "stats") && call.args.len() == 2 {
+        let used_bytes = call.keyspace.memory_usage().used();
+        call.services.record_memory(used_bytes);
+        // Only the server knows the resident set size.
+        return Err(Stop::Server(call.command));
     }
     if !call.arg_is(1, "usage") || call.args.len() < 3 {
         return Err(call.unknown_subcommand());

@@ -199,7 +199,7 @@ pub(super) static COMMANDS: &[Command] = &[
     engine("lrem", 4, WRITE, Keys::ONE, "list", "Removes elements by value", lists::lrem),
     engine("lset", 4, GROW, Keys::ONE, "list", "Replaces an element", lists::lset),
     engine("ltrim", 4, WRITE, Keys::ONE, "list", "Keeps only a range", lists::ltrim),
-    engine("memory", -2, READ, Keys::SECOND, "server", "Returns a key's memory usage", server::memory),
+    engine("memory", -2, READ, Keys::SECOND, "server", "Returns memory usage", server::memory),
     engine("mget", -2, READ_FAST, Keys::ALL, "string", "Returns several strings", strings::mget),
     engine("monitor", 1, NO_SCRIPT.and(Flags::NO_MULTI), Keys::NONE, "server", "Streams all commands", diagnostics::monitor),
     engine("move", 3, WRITE_FAST, Keys::ONE, "generic", "Moves a key to another database", keys::move_key),

@@ -237,6 +237,7 @@ impl Engine {
         &self,
         stop: Stop,
         session: &Session,
+        args: Args<'_>,
         out: &mut Vec<u8>,
         start: usize,
     ) {
@@ -245,9 +246,16 @@ impl Engine {
         match stop {
             Stop::Error(error) => reply.error(error),
             Stop::Wait(_) => reply.integer(session.replicas as i64),
-            // Libraries detect the version this way. The server's own sections are out of reach here.
+            // The replies below ignore the size limit, so a long transaction would keep growing.
+            Stop::Server(_) if self.pending_reply.is_abandoned() => {}
             Stop::Server(command) if command.name == "info" => {
-                reply.verbatim(&super::render_info(self.info(), &[]))
+                let mut sections = self.info();
+                sections.extend_from_slice(&self.services.server_info);
+                let requested = super::requested_sections(args);
+                reply.verbatim(&super::render_info(sections, &requested));
+            }
+            Stop::Server(command) if command.name == "memory" => {
+                self.write_memory_stats(None, &mut reply);
             }
             _ => reply.error(CommandError::NotInTransaction),
         }

@@ -1,6 +1,8 @@
-//! The sections of Redis's `INFO` reply that come from the Cache's storage engine.
+//! The parts of Redis's `INFO` and `MEMORY STATS` that come from the Cache's storage engine.
 
 use std::fmt::Write as _;
+
+use quorate_resp::{Args, Reply};
 
 use super::Engine;
 use crate::session::Topic;
@@ -23,6 +25,14 @@ const SECTIONS: [&str; 11] = [
     "Cluster",
     "Keyspace",
 ];
+
+/// The section names of an INFO request, in lower case.
+pub fn requested_sections(args: Args<'_>) -> Vec<String> {
+    args.iter()
+        .skip(1)
+        .map(|name| String::from_utf8_lossy(name).to_lowercase())
+        .collect()
+}
 
 /// Renders the requested sections, named in lower case, or the default ones. Sections of the same name are joined.
 pub fn render_info(sections: Vec<Section>, requested: &[String]) -> String {
@@ -48,6 +58,48 @@ pub fn render_info(sections: Vec<Section>, requested: &[String]) -> String {
 }
 
 impl Engine {
+    /// Sets the server's sections for INFO inside a transaction, which cannot stop to ask for them.
+    pub fn set_server_info(&mut self, sections: Vec<Section>) {
+        self.services.server_info = sections;
+    }
+
+    /// Writes the reply to `MEMORY STATS`. It has fragmentation fields only if the RSS is known.
+    pub fn write_memory_stats(&self, rss_bytes: Option<u64>, reply: &mut Reply<'_>) {
+        let usage = self.memory_usage();
+        let used = usage.used();
+        let peak = self.services.peak_memory_bytes;
+        let keys: u64 = (0..DATABASES).map(|it| self.len(it) as u64).sum();
+        let bytes_per_key = (usage.entries + usage.index).checked_div(keys).unwrap_or(0);
+        let integers = [
+            ("peak.allocated", peak),
+            ("total.allocated", used),
+            ("overhead.total", usage.index + usage.external),
+            ("keys.count", keys),
+            ("keys.bytes-per-key", bytes_per_key),
+            ("dataset.bytes", usage.entries),
+        ];
+        let ratio = |part: u64, whole: u64| part as f64 / whole.max(1) as f64;
+        let percentages = [
+            ("dataset.percentage", 100.0 * ratio(usage.entries, used)),
+            ("peak.percentage", 100.0 * ratio(used, peak)),
+        ];
+        reply.map(integers.len() + percentages.len() + 2 * usize::from(rss_bytes.is_some()));
+        for (name, value) in integers {
+            reply.bulk(name.as_bytes());
+            reply.integer(value.cast_signed());
+        }
+        for (name, value) in percentages {
+            reply.bulk(name.as_bytes());
+            reply.double(value);
+        }
+        if let Some(rss) = rss_bytes {
+            reply.bulk(b"fragmentation");
+            reply.double(ratio(rss, used));
+            reply.bulk(b"fragmentation.bytes");
+            reply.integer(rss.cast_signed() - used.cast_signed());
+        }
+    }
+
     fn command_stats(&self) -> Vec<(String, String)> {
         let used = command::all()
             .iter()

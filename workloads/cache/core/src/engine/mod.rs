@@ -85,7 +85,7 @@ use crate::slow_log::SlowLog;
 use crate::{Millis, Session, Settings};
 
 pub use backends::Io;
-pub use info::{Section, render_info};
+pub use info::{Section, render_info, requested_sections};
 pub use prefetch::Prefetcher;
 pub use snapshot::Snapshot;
 
@@ -213,6 +213,8 @@ impl Engine {
         self.keyspace.now = now;
         self.hot_keys.rotate_window(now);
         self.stale_reads.rotate_window(now);
+        let used_bytes = self.memory_usage().used();
+        self.services.record_memory(used_bytes);
         self.shrink_tracking();
         let Services {
             tracking, outbox, ..

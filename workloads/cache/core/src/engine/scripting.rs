@@ -325,7 +325,7 @@ impl Host for ScriptHost<'_> {
                 | WriteError::ResultTooLarge
                 | WriteError::NoRoomForResult,
             ))) => return Err(Abort::Writes),
-            Err(stop) => self.engine.reply_nested(stop, self.session, out, 0),
+            Err(stop) => self.engine.reply_nested(stop, self.session, args, out, 0),
         }
         self.engine.keyspace.release_transient();
         if self.engine.pending_reply.is_abandoned() {

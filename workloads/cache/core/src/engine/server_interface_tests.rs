@@ -165,3 +165,55 @@ fn prefetch(prefetcher: &mut Prefetcher, client: &Client, input: &[u8]) -> usize
         .map(|(_, length)| length)
         .sum()
 }
+
+#[test]
+fn nested_info_has_only_the_requested_sections() {
+    let mut client = Client::new(Settings::default());
+    client.check(&[
+        ("multi", "+OK"),
+        ("set k v", "+QUEUED"),
+        ("info KEYSPACE", "+QUEUED"),
+    ]);
+    let (_, in_transaction) = client.send(["exec"]);
+    let (_, in_script) = client.send(["eval", "return redis.call('info', 'keyspace')", "0"]);
+    for reply in [in_transaction, in_script] {
+        let reply = String::from_utf8_lossy(&reply);
+        assert!(reply.contains("db0:keys=1,"), "{reply}");
+        assert!(!reply.contains("# Server"), "{reply}");
+    }
+}
+
+#[test]
+fn memory_stats_counts_keys_and_keeps_the_peak() {
+    let mut client = Client::new(Settings::default());
+    client.request("setrange k 1000000 v");
+    let used = client.engine.memory_usage().used();
+    client.send(["memory", "stats"]);
+    client.check(&[
+        ("del k", ":1"),
+        ("multi", "+OK"),
+        ("memory stats", "+QUEUED"),
+    ]);
+    let (_, reply) = client.send(["exec"]);
+    let reply = String::from_utf8_lossy(&reply);
+    let peak = client.engine.services.peak_memory_bytes;
+    assert!(peak >= used);
+    assert!(
+        reply.contains(&format!("peak.allocated\r\n:{peak}\r\n")),
+        "{reply}"
+    );
+    assert!(reply.contains("keys.count\r\n:0\r\n"), "{reply}");
+}
+
+#[test]
+fn errorstats_keeps_unusual_codes_apart() {
+    let mut client = Client::new(Settings::default());
+    for (script, code) in [
+        (r"return {err = '\255BAD text'}", "\u{fffd}BAD"),
+        ("return {err = 'MY-CODE text'}", "MY-CODE"),
+        ("return {err = 'A:B# text'}", "A_B_"),
+    ] {
+        client.send(["eval", script, "0"]);
+        assert_eq!(client.engine.services.stats.errors.get(code), Some(&1));
+    }
+}

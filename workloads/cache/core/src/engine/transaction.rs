@@ -17,7 +17,8 @@ impl Engine {
     ) -> Result<(), Stop> {
         let version = session.version;
         if let Some(transaction) = &mut session.transaction {
-            if command.is_handled_by_server() || command.flags.has(Flags::NO_MULTI) {
+            let is_info = command.name == "info";
+            if command.is_handled_by_server() && !is_info || command.flags.has(Flags::NO_MULTI) {
                 transaction.is_aborted = true;
                 return Err(CommandError::NotInTransaction.into());
             }
@@ -34,6 +35,7 @@ impl Engine {
             }
             transaction.is_aborted |= fits.is_err();
             fits?;
+            transaction.has_info |= is_info;
             let request = Request::from(args);
             transaction.requests.push(request.size(), request);
         }
@@ -73,7 +75,7 @@ impl Engine {
             // The permissions may have changed since the request was queued.
             let allowed = self.check_access(command, session, args);
             if let Err(stop) = allowed.and_then(|()| self.run(command, session, args, out)) {
-                self.reply_nested(stop, session, out, start);
+                self.reply_nested(stop, session, args, out, start);
             }
             self.count_error(&out[start..]);
             if self

@@ -2,7 +2,7 @@
 
 use quorate_cache_core::cluster::Role;
 use quorate_cache_core::cluster::member::{Health, Node};
-use quorate_cache_core::{Millis, render_info};
+use quorate_cache_core::{Millis, Section, render_info};
 use rustix::param::{clock_ticks_per_second, page_size};
 
 use super::persistence_commands;
@@ -17,6 +17,19 @@ fn field(name: &str, value: impl ToString) -> Field {
 
 /// Renders the requested sections, named in lower case, or the default ones if none is named.
 pub fn render(server: &Server, requested: &[String], now: Millis) -> String {
+    let mut sections = server.engine.info();
+    sections.extend(server_sections(server, now));
+    render_info(sections, requested)
+}
+
+/// The resident set size, if the kernel reports it.
+pub fn rss_bytes() -> Option<u64> {
+    let [_, _, resident_pages] = process_usage();
+    (resident_pages > 0).then(|| resident_pages * page_size() as u64)
+}
+
+/// The sections about the process, its connections and the cluster.
+pub fn server_sections(server: &Server, now: Millis) -> Vec<Section> {
     let seconds = now.saturating_sub(server.started_at) / 1000;
     let node = server.driver.as_ref().map(NodeDriver::node);
     let [user_ticks, system_ticks, resident_pages] = process_usage();
@@ -49,8 +62,7 @@ pub fn render(server: &Server, requested: &[String], now: Millis) -> String {
             server.traffic.commands_per_second,
         ),
     ];
-    let mut sections = server.engine.info();
-    sections.extend([
+    let mut sections = vec![
         ("Server", about),
         (
             "Clients",
@@ -83,7 +95,7 @@ pub fn render(server: &Server, requested: &[String], now: Millis) -> String {
                 u8::from(server.engine.is_sharded()),
             )],
         ),
-    ]);
+    ];
     if let Some((name, _)) = node
         .filter(|_| !server.engine.is_sharded())
         .and_then(primary_of)
@@ -91,7 +103,7 @@ pub fn render(server: &Server, requested: &[String], now: Millis) -> String {
         // The address that a client connects to does not tell it which member answers.
         sections.push(("Replication", vec![field("quorate_primary", name)]));
     }
-    render_info(sections, requested)
+    sections
 }
 
 /// The fields `utime`, `stime` and `rss` of proc_pid_stat(5).

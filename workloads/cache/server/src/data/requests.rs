@@ -8,7 +8,7 @@ use quorate_resp::Args;
 
 use super::clients::Client;
 use super::server::Server;
-use super::server_commands;
+use super::{info, server_commands};
 
 /// The command that runs a queued transaction.
 const EXEC: &str = "exec";
@@ -63,10 +63,22 @@ pub fn execute(
                 .count_acked_replicas(client.last_write.get())
                 .unwrap_or(0);
         }
-        match server
+        let runs_info = session.has_queued_info()
+            && args
+                .get(0)
+                .is_some_and(|name| name.eq_ignore_ascii_case(EXEC.as_bytes()));
+        if runs_info {
+            let sections = info::server_sections(server, now);
+            server.engine.set_server_info(sections);
+        }
+        let outcome = server
             .engine
-            .execute(session, args, now, &mut server.output)
-        {
+            .execute(session, args, now, &mut server.output);
+        if runs_info {
+            // A later script must not see stale values.
+            server.engine.set_server_info(Vec::new());
+        }
+        match outcome {
             Outcome::Done => is_silent = false,
             Outcome::Close => (executed.closes, is_silent) = (true, false),
             Outcome::Overflow => overflows = true,

@@ -2,7 +2,7 @@
 //! engine: `INFO`, `CLIENT`, `CLUSTER` and others.
 
 use quorate_cache_core::command::Command;
-use quorate_cache_core::{Millis, Session};
+use quorate_cache_core::{Millis, Session, requested_sections};
 use quorate_resp::{Args, Reply, integer};
 
 use super::client_filter::ClientFilter;
@@ -22,10 +22,14 @@ pub fn execute(
 ) {
     match command.name {
         "info" => {
-            let sections = args.from(1).iter();
-            let sections = sections.map(|name| String::from_utf8_lossy(name).to_lowercase());
-            let text = info::render(server, &sections.collect::<Vec<_>>(), now);
+            let text = info::render(server, &requested_sections(args), now);
             server.reply(session).verbatim(&text);
+        }
+        "memory" => {
+            let mut reply = Reply::new(&mut server.output, session.version);
+            server
+                .engine
+                .write_memory_stats(info::rss_bytes(), &mut reply);
         }
         "replconf" => export::replconf(server, client, session, args),
         "sync" => export::sync(server, client, session),

@@ -345,3 +345,24 @@ fn evictions_and_expirations_are_exported_under_both_names() {
         assert!(text.lines().any(|found| found == line), "{line}: {text}");
     }
 }
+
+#[test]
+fn info_in_a_transaction_has_the_servers_sections() {
+    let member = Member::start(LIMITS);
+    assert_reply(
+        &member.client(),
+        b"MULTI\r\nINFO cluster\r\nEXEC\r\n",
+        "+OK\r\n+QUEUED\r\n*1\r\n$30\r\n# Cluster\r\ncluster_enabled:0\r\n\r\n",
+    );
+    member.stop();
+}
+
+#[test]
+fn memory_stats_reports_fragmentation() {
+    let member = Member::start(LIMITS);
+    let client = member.client();
+    assert_reply(&client, b"MEMORY STATS\r\nQUIT\r\n", "*20\r\n");
+    let fields = String::from_utf8(read_to_end(&client)).unwrap();
+    assert!(fields.contains("\r\nfragmentation\r\n$"), "{fields}");
+    member.stop();
+}
