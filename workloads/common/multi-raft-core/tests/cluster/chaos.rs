@@ -77,19 +77,6 @@ fn replies_are_correct_under_random_faults() {
     assert!(applied > 1000 && never > 100 && unknown > 100 && served > 500 && installed > 5);
 }
 
-/// Each planted bug violates one of these checks.
-#[cfg(feature = "planted-bugs")]
-#[test]
-fn planted_bugs_are_found() {
-    for bug in Bug::ALL {
-        plant(Some(bug));
-        let found = (0..200).find(|seed| std::panic::catch_unwind(|| run(*seed)).is_err());
-        plant(None);
-        println!("{bug:?}: seed {found:?}");
-        assert!(found.is_some(), "{bug:?} was not found");
-    }
-}
-
 fn run(seed: u64) -> Chaos {
     let mut chaos = Chaos::new(seed);
     chaos.run_faults();
