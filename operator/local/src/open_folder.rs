@@ -33,16 +33,21 @@ impl OpenFolder {
         !is_same_dir(&self.path, &self.descriptor_path())
     }
 
-    /// Calls `write` with a path that leads to `file` wherever the folder is now. `file` is below
-    /// [`OpenFolder::path`], and so is the path in an error.
+    /// A path that leads this process to `file` wherever the folder is now. `file` is below
+    /// [`OpenFolder::path`].
+    pub(crate) fn follow(&self, file: &Path) -> PathBuf {
+        let relative = file.strip_prefix(&self.path);
+        let relative = relative.expect("the file is in the folder");
+        self.descriptor_path().join(relative)
+    }
+
+    /// Calls `write` with the path that follows `file`. An error names `file` itself.
     pub(crate) fn write(
         &self,
         file: &Path,
         write: impl FnOnce(&Path) -> Result<(), StateDirError>,
     ) -> Result<(), StateDirError> {
-        let relative = file.strip_prefix(&self.path);
-        let relative = relative.expect("the file is in the folder");
-        write(&self.descriptor_path().join(relative)).map_err(|error| match error {
+        write(&self.follow(file)).map_err(|error| match error {
             StateDirError::Io { what, source, .. } => io_error(what, file)(source),
             other => other,
         })

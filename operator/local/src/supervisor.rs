@@ -491,10 +491,13 @@ impl Supervisor {
                 object["metadata"].get("resourceVersion").cloned()
             })
         });
-        if mounted.as_ref() != Some(&versions)
-            && store.check_not_moved().is_ok()
-            && refresh_volumes(&self.pod, &self.node.dir, &self.files, store).is_ok()
-        {
+        if mounted.as_ref() == Some(&versions) || store.check_not_moved().is_err() {
+            return;
+        }
+        // The state folder may move meanwhile, and a Secret must not be written to its old path.
+        let folder = self.node.open_dir.follow(self.files.folder());
+        let files = PodFiles::new(folder, self.files.log().to_owned());
+        if refresh_volumes(&self.pod, &self.node.dir, &files, store).is_ok() {
             *mounted = Some(versions);
         }
     }
