@@ -405,6 +405,10 @@ impl<M: Members> Host for SimHost<'_, M> {
         self.admit(("check_observation", ""))
     }
 
+    fn check_repeated_drift(&mut self) -> Result<(), HostError> {
+        self.admit(("check_repeated_drift", ""))
+    }
+
     async fn ensure_token(&mut self, token: &TokenSecret) -> Result<(), HostError> {
         self.admit(("ensure_token", ""))?;
         if self.world.cluster.secrets.get(token.name()).is_some() {
