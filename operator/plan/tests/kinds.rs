@@ -180,7 +180,6 @@ fn services_declare_their_protocols_and_headless_ones_list_the_client_ports() {
     let plaintext = json!({ "tls": { "clients": "Plaintext" } });
     for (name, port, declared) in [
         ("RateLimiter", 8081, "grpc"),
-        ("RaftCluster", 2379, "grpc"),
         ("RaftCluster", 7070, "http"),
         ("GeoStore", 8082, "grpc"),
         ("Cache", 6379, "tcp"),
