@@ -215,7 +215,10 @@ fn values_reach_their_objects(cluster: &Cluster, chart: &str) -> Result<()> {
     let rules = &objects["PrometheusRule quorate"];
     ensure!(rules["metadata"]["labels"] == json!({ "release": "kps", "tier": "db" }));
     let url = "https://wiki.example/runbooks/QuorateOperatorGone.md";
-    ensure!(rules["spec"]["groups"][0]["rules"][0]["annotations"]["runbook_url"] == url);
+    let groups = rules["spec"]["groups"].as_array().into_iter().flatten();
+    let mut alerts = groups.flat_map(|it| it["rules"].as_array().into_iter().flatten());
+    let gone = alerts.find(|it| it["alert"] == "QuorateOperatorGone");
+    ensure!(gone.is_some_and(|it| it["annotations"]["runbook_url"] == url));
     let dashboard = objects["ConfigMap quorate-operator"]["data"]["operator.json"].as_str();
     ensure!(dashboard.is_some_and(|json| json.contains(&format!("[QuorateOperatorGone]({url})"))));
     let monitored = &objects["PodMonitor quorate"]["spec"]["namespaceSelector"];
