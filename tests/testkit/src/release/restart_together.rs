@@ -58,11 +58,11 @@ fn wait_blocked(up: &Up, case: &Case, next_step: &str) -> Result<()> {
 
 /// The UIDs of a resource's pods.
 fn pods(up: &Up, case: &Case) -> Result<BTreeSet<String>> {
-    let selector = format!(
-        "{APP}={},app.kubernetes.io/instance={}",
-        case.app(),
-        case.name
-    );
+    // A case may need the binaries of other kinds too.
+    let mut apps = (case.binaries.iter()).map(|it| it.trim_start_matches("quorate-"));
+    let app = apps.find(|it| it.replace('-', "").eq_ignore_ascii_case(case.kind));
+    let app = app.context("the case lacks its kind's binary")?;
+    let selector = format!("{APP}={app},app.kubernetes.io/instance={}", case.name);
     let list: Value =
         serde_json::from_str(&up.run(&["get", "pods", "-l", &selector, "-o", "json"])?)?;
     let pods = list["items"].as_array().context("the list has no items")?;
