@@ -104,17 +104,17 @@ mod tests {
         };
         let states = ResourceStates::default();
         states.set(
-            "Cache",
+            "Store",
             &key,
             ResourceState::of(&Value::Null, &status, pods),
         );
-        let expected = r#"quorate_operator_resource_availability{resource="Cache n/a",state="Stopped",reason=""} 1
-quorate_operator_resource_data_reset{resource="Cache n/a"} 1
-quorate_operator_resource_ready_pods{resource="Cache n/a"} 0
-quorate_operator_resource_wanted_pods{resource="Cache n/a"} 0
+        let expected = r#"quorate_operator_resource_availability{resource="Store n/a",state="Stopped",reason=""} 1
+quorate_operator_resource_data_reset{resource="Store n/a"} 1
+quorate_operator_resource_ready_pods{resource="Store n/a"} 0
+quorate_operator_resource_wanted_pods{resource="Store n/a"} 0
 "#;
         assert_eq!(states.text(), expected);
-        states.remove("Cache", &key);
+        states.remove("Store", &key);
         assert_eq!(states.text(), "");
     }
 }
